@@ -37,7 +37,7 @@ static void call_end(struct call *c)
 static bool on_head(void *ctx, int status, const struct api_header *headers, size_t count)
 {
     struct call *c = ctx;
-    struct http_header out[FRONT_HEADERS];
+    NOT_ZEROED struct http_header out[FRONT_HEADERS];
     size_t n = count < FRONT_HEADERS ? count : FRONT_HEADERS;
     for (size_t i = 0; i < n; i++)
         out[i] = (struct http_header){headers[i].name, headers[i].value};
@@ -106,7 +106,7 @@ static void refuse(struct front_stream *s, int rc)
 static void on_request(void *ctx, struct front_stream *s, const struct front_request *r)
 {
     struct control_front *f = ctx;
-    struct api_header headers[FRONT_HEADERS];
+    NOT_ZEROED struct api_header headers[FRONT_HEADERS];
     struct call *c = mem_zalloc(sizeof *c);
     struct api_call call = {.method = r->method,
                             .target = r->target,

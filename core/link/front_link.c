@@ -466,7 +466,7 @@ static void on_body(struct front_stream *s, struct str bytes)
 static void begin_request(struct front_stream *s)
 {
     struct arena a CLEANUP_ARENA;
-    struct front_request r;
+    NOT_ZEROED struct front_request r; /* decode clears it */
     arena_init(&a, 1024 * 1024);
     if (s->told)
         return;

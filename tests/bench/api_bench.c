@@ -7,6 +7,7 @@
  *   patch:CLIENTS    merge patches of them  apply:CLIENTS  server-side apply of objects of its own
  *   list:PATH        one client            pods:COUNT      creates so many, 32 clients
  *   pod:CLIENTS      creates them for the time of a round
+ *                    with "/dry" after CLIENTS, `create` and `pod` are dry runs
  *   maps:COUNT       creates so many ConfigMaps
  *   nodes:COUNT      creates Ready nodes that have no kubelet
  *   bind:COUNT       creates so many small pods, 64 clients, until a watch has shown all of them bound
@@ -53,6 +54,7 @@ struct bench {
     struct watcher *watchers;
     size_t worker_count, watcher_count, watchers_each;
     const char *pids, *list_path, *accept;
+    bool dry;
     int64_t until_ns, round_ms;
     uint64_t left; /* requests to begin; UINT64_MAX: until the time is over */
     int64_t *samples;
@@ -313,10 +315,10 @@ static void next(struct worker *w)
             b->sent_ns[b->changes++] = w->began_ns;
         put_config_map(b, &body);
     } else if (w->kind == CREATE) {
-        r.path = "/api/v1/namespaces/default/configmaps";
+        r.path = b->dry ? "/api/v1/namespaces/default/configmaps?dryRun=All" : "/api/v1/namespaces/default/configmaps";
         put_config_map(b, &body);
     } else if (w->kind == POD || w->kind == BOUND_POD) {
-        r.path = "/api/v1/namespaces/default/pods";
+        r.path = b->dry ? "/api/v1/namespaces/default/pods?dryRun=All" : "/api/v1/namespaces/default/pods";
         (w->kind == POD ? put_pod : put_small_pod)(b, &body);
     } else if (w->kind == NODE) {
         r.path = "/api/v1/nodes";
@@ -708,6 +710,7 @@ static void one_round(struct bench *b, const char *name)
     const char *value = strchr(name, ':') ? strchr(name, ':') + 1 : "1";
     size_t n = (size_t)strtoul(value, NULL, 10);
     b->list_path = value;
+    b->dry = str_ends(str_of(name), STR("/dry"));
     b->accept = strncmp(name, "protobuf:", 9) == 0 ? "application/vnd.kubernetes.protobuf" : NULL;
     alarm(PATIENCE_S); /* a server that does not answer ends the bench */
     if (strncmp(name, "create:", 7) == 0)

@@ -52,6 +52,18 @@ def cost_ms(server: Any, work: Callable[[int], object], count: int) -> float:
     return (cpu_ms(pids) - before) / count
 
 
+def processes(server: Any, role: str) -> list[int]:
+    return [pid for pid in server.pids() if Path(f"/proc/{pid}/cmdline").read_bytes().startswith(f"keelson: {role}".encode())]
+
+
+def sync_cost(server: Any, informers: Informers) -> Results:
+    """`front` only encrypts and sends the responses, so its part is a bound for any change to `control`."""
+    front = processes(server, "front")
+    before = cpu_ms(front)
+    total = cost_ms(server, lambda _: informers.relist(), 1)
+    return {"CPU to sync the informers": {"ms": total}, "its bound, the CPU of `front` here": {"ms": cpu_ms(front) - before if front else total}}
+
+
 def client(server: Any) -> Api:
     return Api(server.kubeconfig, f"127.0.0.1:{server.port}")
 
@@ -71,7 +83,7 @@ def probe(address: tuple[str, str], loop: list[int], pipe: Any) -> None:
 
 
 def small_gets(server: Any, during: str, work: Callable[[], object]) -> Results:
-    loop = [pid for pid in server.pids() if Path(f"/proc/{pid}/cmdline").read_bytes().startswith(b"keelson: control")]
+    loop = processes(server, "control")
     context = multiprocessing.get_context("spawn")
     ours, theirs = context.Pipe()
     context.Process(target=probe, args=((server.kubeconfig, client(server).server), loop, theirs), daemon=True).start()
@@ -110,7 +122,7 @@ def measure_cluster(scale: float, server: Any) -> Results:
         api.create({**pod, "spec": {**pod["spec"], "schedulerName": "none"}})
 
     def measure() -> Results:
-        return {"CPU to sync the informers": {"ms": cost_ms(server, lambda _: informers.relist(), 1)},
+        return {**sync_cost(server, informers),
                 **small_gets(server, "relists", informers.relist),
                 "CPU to apply a custom resource of 1 MB": {"ms": cost_ms(server, lambda _: apply(next(scans)), 5)},
                 f"CPU to create a pod under {full.policies} policies and 2 webhooks": {"ms": cost_ms(server, lambda _: create_pod(next(pods)), 50)}}

@@ -24,6 +24,8 @@ BIND = f"bind:{PODS}"
 # A round of api_bench, its row, and its target as a multiple of kube-apiserver's rate.
 API_ROWS = [("get:64", "get, 64 connections", 20), (host.LIST_1000, "list of 1,000 ConfigMaps", 12),
             ("create:64", "create a ConfigMap, 64 connections", 13), ("pod:64", "create a pod, 64 connections", 13)]
+# A dry run leaves out the store, the disk and the controllers, so no change to those makes a write faster than it.
+BOUNDS = {"create:64": "create:64/dry", "pod:64": "pod:64/dry"}
 WHOLE_UPSTREAM = "upstream's control plane"  # it takes minutes to bind the pods, so it is measured once
 Results = dict[str, dict[str, float]]
 Start = Callable[[], Any]
@@ -37,7 +39,7 @@ def keelson(program: Path) -> Start:
 
 
 def measure_api(server: Any) -> Results:
-    return dict(server.load(f"seconds:{SECONDS}", "maps:1000", *(name for name, _, _ in API_ROWS)))
+    return dict(server.load(f"seconds:{SECONDS}", "maps:1000", *(name for name, _, _ in API_ROWS), *BOUNDS.values()))
 
 
 def measure_binding(server: Any) -> Results:
@@ -71,11 +73,11 @@ def medians(servers: dict[str, Start], measure: Callable[[Any], Results], runs: 
     return {name: median_results(found) for name, found in results.items()}
 
 
-def compare(table: Any, what: str, found: dict[str, Results], row: str, peer: str, target: int = 0) -> None:
+def compare(table: Any, what: str, found: dict[str, Results], row: str, peer: str, target: int = 0, our_row: str = "") -> None:
     if peer not in found:
         table.title(f"{what}, beside {peer}: not measured, its programs are not on the PATH")
         return
-    ours, theirs = found["here"][row], found[peer][row]
+    ours, theirs = found["here"][our_row or row], found[peer][row]
     ratio = ours["rate"] / theirs["rate"]
     verdict = f" (target {target} x: {'met' if ratio >= target else 'MISSED'})" if target else ""
     table.beside(f"{what}, beside {peer}{verdict}",
@@ -97,4 +99,6 @@ def rows(table: Any) -> None:
     found = medians(api, measure_api)
     for row, what, target in API_ROWS:
         compare(table, what, found, row, "kube-apiserver", target)
+        if row in BOUNDS:
+            compare(table, "its bound, a dry run here", found, row, "kube-apiserver", our_row=BOUNDS[row])
         compare(table, what, found, row, LAST_RELEASE)
