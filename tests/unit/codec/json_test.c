@@ -39,6 +39,22 @@ static void reads_every_kind_of_value(void **state)
     assert_true(json_is(json_get(j, "g"), JSON_OBJECT));
 }
 
+/* Short strings are read in blocks of 32 bytes, unless the text ends within the block. */
+static void reads_strings_of_each_length_with_an_escape_in_each_place(void **state)
+{
+    char letters[71], text[200], expected[120];
+    (void)state;
+    memset(letters, 'a', sizeof letters);
+    for (int before = 0; before < 70; before++)
+        for (int after = -1; after < 36; after++)
+            for (int spaces = 0; spaces <= 40; spaces += 40) {
+                const int rest = after < 0 ? 0 : after;
+                snprintf(text, sizeof text, "\"%.*s%s%.*s\"%*s", before, letters, after < 0 ? "" : "\\\"", rest, letters, spaces, "");
+                snprintf(expected, sizeof expected, "%.*s%s%.*s", before, letters, after < 0 ? "" : "\"", rest, letters);
+                assert_string_equal(json_cstr(parse(text)), expected);
+            }
+}
+
 static void keeps_int64_exact(void **state)
 {
     (void)state;
@@ -305,6 +321,7 @@ int main(void)
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         T(reads_every_kind_of_value),
+        T(reads_strings_of_each_length_with_an_escape_in_each_place),
         T(keeps_int64_exact),
         T(decimals_agree_with_strtod_and_keep_their_digits),
         T(spells_as_encoding_json),
