@@ -83,9 +83,10 @@ static bool loses(const struct json *role, const char *verb, const char *resourc
 
 static bool is_bound_wildcard_reader(const struct json *role, const struct json *bindings)
 {
-    /* The release updates its own roles, except for what they aggregate. */
+    /* The release updates its own roles. Copies of them keep the label. */
+    const struct str name = str_of(object_name(role));
     if (json_get(json_path(role, "metadata.labels"), "kubernetes.io/bootstrapping") &&
-        !json_get(role, "aggregationRule"))
+        (str_starts(name, STR("system:")) || str_starts(name, STR("keelson:"))))
         return false;
     return (loses(role, "get", "backups/content") || loses(role, "get", "nodeconfigurations") ||
             loses(role, "list", "nodeconfigurations")) &&

@@ -130,5 +130,7 @@ bool match_unsupported(const struct family *f, void (*expressions)(struct nft *n
     nft_rule_end(&n);
     const int rc = nft_check(&n, NULL);
     nft_done(&n);
-    return rc < 0 && rc != -E_NOMEM;
+    /* After a shortage the rules are tried as they are, so that a failure is reported. */
+    return rc < 0 && rc != -E_NOMEM && rc != -E_LIMIT && rc != -E_AGAIN && rc != -E_BUSY &&
+           rc != -E_TIMEOUT;
 }

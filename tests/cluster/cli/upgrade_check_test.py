@@ -60,7 +60,8 @@ MATCH = {"resourceRules": [{"apiGroups": ["none.test"], "apiVersions": ["v1"], "
 SHADOWING = api_service("v1", "moved.test")
 AFFECTED = {
     "reserved name": [node(name) for name in ("api.test", "kubernetes", "localhost", "web.shop.svc", "web.shop.svc.cluster.local")],
-    "only reads *": [role("exporter", MACHINE, ("list", "*")), role("partial", "*", ("get", "*"), ("get", "nodeconfigurations")),
+    "only reads *": [role("copied", "*", ("get", "*"), metadata={"labels": {"kubernetes.io/bootstrapping": "rbac-defaults"}}),
+                     role("exporter", MACHINE, ("list", "*")), role("partial", "*", ("get", "*"), ("get", "nodeconfigurations")),
                      role("reader", "*", ("get", "*"))],
     "precedence over CRDs": [SHADOWING],
     "front proxy": [SHADOWING, api_service("v2", "kept.test")],
