@@ -76,11 +76,17 @@ static void retire(struct aggregate *g)
     destroy(g);
 }
 
+/* Most APIServices are those of CRD versions, which name no Service. */
+static bool may_name_service(const struct store_value *v)
+{
+    return v && str_find(store_value_bytes(v), STR("\"service\":{")) >= 0;
+}
+
 static void changed(void *ctx, const struct store_event *e)
 {
     struct aggregates *a = ctx;
-    (void)e;
-    a->stale = a->unregistered = true;
+    a->stale |= may_name_service(e->value) || may_name_service(e->previous);
+    a->unregistered = true;
 }
 
 static void defined(void *ctx, const struct store_event *e)
