@@ -15,6 +15,7 @@ import textwrap
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
 BUILD = pathlib.Path(os.environ.get("BUILD", TOP / "build")).absolute()
+KEELSON = os.path.abspath(os.environ.get("KEELSON", BUILD / "keelson"))  # a test may change its directory
 
 TOUR, GUIDES, OPERATIONS = "tests/docs/tour_test.py", "tests/docs/guides_test.py", "tests/cluster/machine/operations_test.py"
 LOGS, RESCUE = "tests/cluster/machine/node_logs_test.py", "tests/cluster/machine/rescue_test.py"
@@ -164,7 +165,7 @@ class Shell:
         for name in ("image", "qemu"):
             (self.dir / name).symlink_to(TOP / name)
         for path in [*(p for p in BUILD.iterdir() if p.is_file() and p.suffix != ".tar"), TOP / "build/tools", TOP / "build/deps"]:
-            source = os.environ.get("KEELSON", path) if path.name == "keelson" else path  # sanitized in host tests
+            source = KEELSON if path.name == "keelson" else path  # sanitized in host tests
             (self.dir / "build" / path.name).symlink_to(os.path.abspath(source))
         self.env = {k: v for k, v in os.environ.items() if k not in ("BUILD", "KUBECONFIG") and not k.lower().endswith("_proxy")}
         self.env["KUBECACHEDIR"] = os.path.join(directory, "kubectl-cache")

@@ -150,6 +150,7 @@ TYPES = {
     "DeviceConstraint": {"matchAttribute": "example.com/n<i>"},
     "Device(Claim|Class|Allocation)Configuration": OPAQUE,
     "DeviceAttribute": {"int": 1},
+    "BackupVolumes": {"path": "/var/backups/volumes"},
     "ScheduledWindow": {"start": "08:00", "end": "18:00", "replicas": 0},
     "CustomResourceDefinitionVersion": {"storage": False, "schema": {"openAPIV3Schema": {"type": "object"}}},
     "CustomResourceColumnDefinition": {"type": "string"},

@@ -2,6 +2,7 @@
 # binary: shipped
 """Volume backups and restores when a disk fills up or is not mounted, and a restore that is canceled."""
 
+import json
 import os
 import shutil
 import signal
@@ -43,6 +44,10 @@ class Node(hosts.Hosts):
 
 def restore(h: hosts.Hosts) -> None:
     h.api().apply(in_shop(thing("VolumeRestore", "data", VERSION, spec={"backupName": "local"})))
+
+
+def capacity(h: hosts.Hosts) -> int:
+    return int(json.loads(h.api().get("node", "node1")["metadata"]["annotations"]["machine.keelson.dev/volume-capacity"])["system"])
 
 
 def a_full_target_recovers_when_keep_is_lowered(h: Node) -> None:
@@ -114,8 +119,9 @@ def a_forgotten_restore_is_a_problem(h: hosts.Hosts) -> None:
 
 def a_failed_restore_is_a_problem(h: hosts.Hosts) -> None:
     shop = shop_of(h)
+    until(lambda: capacity(h), lambda size: size > 1000 * MB)  # the node may have measured the disk while it was small
     said = shop.restore("new", "local", "--size", "1Mi", status=1)
-    assert "lists no backup of that claim" in said, said
+    assert "lists no backup of that claim" in said and "has no backup of that claim in this repository" in said, said
     until(lambda: shop.keelson("health", status=None), lambda report: "its VolumeRestore has failed" in report)
     h.api().delete("volumerestore", "new", namespace=NAMESPACE)
     h.api().delete("pvc", "new", namespace=NAMESPACE)
