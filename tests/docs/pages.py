@@ -165,7 +165,7 @@ class Shell:
         for name in ("image", "qemu"):
             (self.dir / name).symlink_to(TOP / name)
         for path in [*(p for p in BUILD.iterdir() if p.is_file() and p.suffix != ".tar"), TOP / "build/tools", TOP / "build/deps"]:
-            source = KEELSON if path.name == "keelson" else path  # sanitized in host tests
+            source = KEELSON if path.name == "keelson" else str(path)  # sanitized in host tests
             (self.dir / "build" / path.name).symlink_to(os.path.abspath(source))
         self.env = {k: v for k, v in os.environ.items() if k not in ("BUILD", "KUBECONFIG") and not k.lower().endswith("_proxy")}
         self.env["KUBECACHEDIR"] = os.path.join(directory, "kubectl-cache")
