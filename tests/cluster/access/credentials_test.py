@@ -40,6 +40,10 @@ class Cluster(hosts.Hosts):
     def refused(self, command: str) -> str:
         return self.sh(f"if {command}; then echo succeeded; exit 1; fi")
 
+    def expect_revoked(self, command: str) -> None:
+        """Each attempt must fail. Soon after a revocation, the user's open connections are cut without a message."""
+        until(lambda: self.refused(command), lambda said: "has been revoked" in said)
+
     def file(self, name: str) -> Path:
         return Path(self.shell.dir, name)
 
@@ -181,7 +185,7 @@ def a_kubeconfig_is_renewed_in_place(c: Cluster) -> None:
     c.shell.env["REVOKE_OLD"] = output.splitlines()[-1]
     c.sh("""keelson access issue "o'x \\$(false) y" --admin --out odd.kubeconfig; cp odd.kubeconfig odd-1.kubeconfig
             eval "$(keelson access renew --kubeconfig odd.kubeconfig | tail -n 1) --yes" """)
-    assert "has been revoked" in c.refused("kubectl --kubeconfig odd-1.kubeconfig get --raw /api")
+    c.expect_revoked("kubectl --kubeconfig odd-1.kubeconfig get --raw /api")
     # The user and the cluster are in different files, among other entries, and name files of their own.
     certificate, key, ca = control.certificates(str(c.file("first.kubeconfig")), c.dir)
     c.sh(f"openssl req -x509 {NEW_KEY} -keyout /dev/null -subj /CN=retired | cat {ca} - >stale.crt; cp {certificate} {key} .")
@@ -220,8 +224,8 @@ def a_user_is_revoked_with_pending_requests(c: Cluster) -> None:
     c.request_certificate("bob.kubeconfig", "pending", "/CN=bob")
     assert "requested for friend" in c.shell.run(PAGE, "Revoke a credential")
     for user in ("alice", "bob"):
-        assert "has been revoked" in c.refused(f"kubectl --kubeconfig {user}.kubeconfig get --raw /api")
-    assert "has been revoked" in c.refused("keelson access renew --kubeconfig bob.kubeconfig")
+        c.expect_revoked(f"kubectl --kubeconfig {user}.kubeconfig get --raw /api")
+    c.expect_revoked("keelson access renew --kubeconfig bob.kubeconfig")
     c.expect_withheld("pending")
     c.sh("keelson access issue bob --out bob-2.kubeconfig; kubectl --kubeconfig bob-2.kubeconfig get pods")
     assert c.listed("bob") == ["revoked", "valid"]
@@ -280,7 +284,7 @@ def a_stolen_worker_is_revoked(c: Cluster) -> None:
     assert "Not covered" not in c.sh(f"keelson access revoke system:node:{WORKER} --yes")
     expect_closed("the reverse tunnel", held)
     assert c.code("worker.pem") == c.code("worker.pem", *tunnel) == c.code("dns.pem") == 401
-    assert "has been revoked" in c.refused(f"kubectl get --raw /api/v1/nodes/{WORKER}/proxy/healthz")
+    c.expect_revoked(f"kubectl get --raw /api/v1/nodes/{WORKER}/proxy/healthz")
     c.kill(WORKER)
 
 
