@@ -130,6 +130,7 @@ LIBRARIES := $(DEPS)/.libraries-$(call sum,image/deps.lock image/deps.mk image/l
 make_deps = flock $(DEPS)/.lock $(MAKE) -s -f image/deps.mk DEPS=$(DEPS)
 deps: $(LIBRARIES)
 $(LIBRARIES):
+	@command -v $(CROSS)gcc >/dev/null || { echo "$(CROSS)gcc is missing. Run: ARCH=$(ARCH) image/prerequisites build" >&2; exit 2; }
 	@mkdir -p $(DEPS)
 	+@$(make_deps) fetch && $(make_deps) build
 	@touch $@
