@@ -153,6 +153,19 @@ static int64_t time_to_write(const struct pass *x, int64_t scheduled_s)
     return time_s;
 }
 
+/* The record takes no file from before the creation time, which a wrong clock may have set. */
+static void check_creation_time(struct pass *x, const struct cron *cron, int64_t created_s)
+{
+    int64_t next_us;
+    if (x->record.count || cron_next(cron, plan_now_s(x->plan) * 1000000, NULL, &next_us) < 0 ||
+        next_us / 1000000 + ON_TIME_S >= created_s)
+        return;
+    err_set(&x->obstacle, E_INVALID,
+            "its creation time is in the future, and it writes no file before then: correct the "
+            "control plane nodes' clocks. If they are right, delete it and create a new Backup");
+    wake_at(x, x->now_ms + BACKUPS_CHECK_MS);
+}
+
 static void plan_schedule(struct pass *x, int64_t created_s)
 {
     const int64_t now_s = plan_now_s(x->plan), created_us = created_s * 1000000;
@@ -160,6 +173,7 @@ static void plan_schedule(struct pass *x, int64_t created_s)
     struct cron cron;
     if (cron_parse(json_path_str(x->spec, "schedule"), &zone_dir, x->a, &cron, NULL) < 0)
         return;
+    check_creation_time(x, &cron, created_s);
     if (cron_last(&cron, created_us, now_s * 1000000, NULL, &last_us) == 0)
         x->due_s = time_to_write(x, last_us / 1000000);
     if (cron_next(&cron, last_us ? last_us : created_us, NULL, &next_us) == 0) {

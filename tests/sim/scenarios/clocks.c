@@ -150,6 +150,22 @@ static void token(void)
     WITHIN(65, token_is_accepted(NODE2, "a"));
 }
 
+static void backup_from_the_future(void)
+{
+    static const char path[] = MACHINE_API "/backups/often";
+    static const char yaml[] =
+        "apiVersion: " MACHINE_VERSION "\nkind: Backup\n"
+        "metadata: {name: often}\nspec: {plain: true, schedule: '@every 30s'}";
+    world_clock_error(NODE1->id, CLOCK_ERROR_S * SECOND);
+    EXPECT(owner_apply(path, yaml));
+    world_clock_error(NODE1->id, 0);
+    WITHIN(90, matches(field(path, "status.message"), "creation time is in the future"));
+    EXPECT(equals(field(path, "status.phase"), "Failed"));
+    EXPECT(owner_delete(path));
+    EXPECT(owner_apply(path, yaml));
+    WITHIN(90, equals(field(path, "status.phase"), "Ready"));
+}
+
 const struct scenario clock_scenarios[] = {
     {"clock/rename-behind", ONE_NODE, rename_behind},
     {"clock/rename-was-ahead", ONE_NODE, rename_was_ahead},
@@ -158,6 +174,7 @@ const struct scenario clock_scenarios[] = {
     {"clock/clone", ONE_NODE, clone_is_no_rename},
     {"clock/revocation", ONE_NODE, revocation},
     {"clock/renewal", ONE_NODE, renewal},
+    {"clock/backup", ONE_NODE, backup_from_the_future},
     {"clock/connection", ONE_NODE, connection},
     {"clock/token", ONE_NODE, token},
     {0},
