@@ -75,6 +75,23 @@ static void check_stopped(const struct json *deleted)
                 sim_fail("%s is deleted while it runs", name_of(deleted));
 }
 
+/* As upstream, a DaemonSet does not count a node that has no pod and takes none. The watch of the
+ * nodes may be behind that of the pods, so this reads them at the pod's revision. */
+static void check_agent_is_excused(void *pod)
+{
+    const struct json *nodes;
+    UNTIL(owner_list(sim_text("/api/v1/nodes?resourceVersionMatch=Exact&resourceVersion=%lld",
+                              (long long)revision_of(pod)),
+                     &nodes));
+    JSON_EACH (node, nodes)
+        JSON_EACH (taint, json_path(node, "spec.taints"))
+            if (cstr_eq(json_path_cstr(taint, "key"), "node.kubernetes.io/not-ready")) {
+                sim_trace("%s is not ready, so agent does not count it", name_of(node));
+                return;
+            }
+    sim_fail("%s is removed while another pod of agent is unavailable", name_of(pod));
+}
+
 static void check_fleet_pod(struct workload *w, const struct json *old, const struct json *new)
 {
     const bool is_db = cstr_eq(w->name, "db"), is_agent = cstr_eq(w->name, "agent");
@@ -89,7 +106,9 @@ static void check_fleet_pod(struct workload *w, const struct json *old, const st
         check_one_for_node(new);
     if (!w->disrupted_ns && !old && is_db)
         check_order(name_of(new));
-    if (!w->disrupted_ns && lost && serving < wanted - 1)
+    if (!w->disrupted_ns && lost && serving == wanted - 2 && is_agent)
+        task_start(check_agent_is_excused, (void *)(new ?: old));
+    else if (!w->disrupted_ns && lost && serving < wanted - 1)
         sim_fail("%s is down to %d of %d pods, but only one may be unavailable", w->name, serving,
                  wanted);
     if (serving >= wanted && sim.now_ns > w->disrupted_ns + NOTICE_S * SECOND)
