@@ -75,17 +75,33 @@ static void check_stopped(const struct json *deleted)
                 sim_fail("%s is deleted while it runs", name_of(deleted));
 }
 
+static const struct json *list_at(const char *path, const struct json *object)
+{
+    const struct json *items;
+    UNTIL(owner_list(sim_text("%s?resourceVersionMatch=Exact&resourceVersion=%lld", path,
+                              (long long)revision_of(object)),
+                     &items));
+    return items;
+}
+
+static bool has_agent(const struct json *node, const struct json *pods)
+{
+    JSON_EACH (pod, pods)
+        if (cstr_eq(json_path_cstr(pod, "metadata.labels.app"), "agent") &&
+            cstr_eq(json_path_cstr(pod, "spec.nodeName"), name_of(node)) && !has_terminated(pod))
+            return true;
+    return false;
+}
+
 /* As upstream, a DaemonSet does not count a node that has no pod and takes none. The watch of the
  * nodes may be behind that of the pods, so this reads them at the pod's revision. */
 static void check_agent_is_excused(void *pod)
 {
-    const struct json *nodes;
-    UNTIL(owner_list(sim_text("/api/v1/nodes?resourceVersionMatch=Exact&resourceVersion=%lld",
-                              (long long)revision_of(pod)),
-                     &nodes));
+    const struct json *nodes = list_at("/api/v1/nodes", pod), *pods = list_at("/api/v1/pods", pod);
     JSON_EACH (node, nodes)
         JSON_EACH (taint, json_path(node, "spec.taints"))
-            if (cstr_eq(json_path_cstr(taint, "key"), "node.kubernetes.io/not-ready")) {
+            if (cstr_eq(json_path_cstr(taint, "key"), "node.kubernetes.io/not-ready") &&
+                !has_agent(node, pods)) {
                 sim_trace("%s is not ready, so agent does not count it", name_of(node));
                 return;
             }
@@ -168,13 +184,10 @@ static void check_pod(const struct json *old, const struct json *new)
 /* A task, because watches of different kinds have no common order. */
 static void check_cidr(void *ctx)
 {
-    const struct json *node = ctx, *pods;
+    const struct json *node = ctx, *pods = list_at("/api/v1/pods", node);
     const char *text = json_path_cstr(node, "spec.podCIDR");
     struct net_prefix cidr;
     struct net_addr ip;
-    UNTIL(owner_list(sim_text("/api/v1/pods?resourceVersionMatch=Exact&resourceVersion=%lld",
-                              (long long)revision_of(node)),
-                     &pods));
     if (net_prefix_parse(str_of(text), &cidr) < 0)
         sim_fail("%s gets the malformed CIDR %s", name_of(node), text);
     JSON_EACH (pod, pods) {
