@@ -182,6 +182,7 @@ int ctl_new_selected(const struct ctl_options *o, const char *const *names, stru
     c->caches = o->caches;
     c->replicas = o->replicas;
     c->format = o->format;
+    c->warn = o->warn;
     c->disabled = o->disabled;
     c->ca_pem = o->ca_pem;
     c->cluster = o->cluster ? o->cluster : &cluster_net_default;

@@ -73,6 +73,8 @@ struct ctl_options {
     /* Signs a service account token; done is called once, from the loop. May be NULL. */
     int (*sign)(void *ctx, const struct json *claims,
                 void (*done)(void *arg, int rc, struct str token), void *arg);
+    /* Sets the warning `key` in the cluster's health, or ends it if text is NULL. May be NULL. */
+    void (*warn)(void *ctx, const char *key, const char *text);
     void *ctx;
     const struct ctl_replicas *replicas; /* outlives ctl; NULL: membership is not ours to keep */
     struct stored_format format;

@@ -18,7 +18,8 @@ struct ctl {
                  void (*done)(void *arg, int rc, struct str pem, struct str why), void *arg);
     int (*sign)(void *ctx, const struct json *claims,
                 void (*done)(void *arg, int rc, struct str token), void *arg);
-    void *client_ctx; /* of all three */
+    void (*warn)(void *ctx, const char *key, const char *text);
+    void *client_ctx; /* of all four */
     const char *account; /* of the controller being started */
     const struct ctl_replicas *replicas;
     struct stored_format format;

@@ -146,6 +146,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     if (current)
         select_upgrade(&own, current);
     int rc = c->has_work || has_leftovers(c) || c->timers.count ? reconcile_nodes(&own) : 0;
+    upgrade_format_warn(c, own.format_warning);
     plan_barrier(p);
     for (size_t i = 0; i < all.items.count; i++)
         if (&all.items.at[i] != current)
@@ -185,7 +186,9 @@ static void index_request(const struct json *machine, void (*emit)(void *, const
 
 static void done(struct ctl_unit *u)
 {
-    map_done(&((struct upgrade_controller *)u)->timers, upgrade_timer_free);
+    struct upgrade_controller *c = (struct upgrade_controller *)u;
+    upgrade_format_warn(c, NULL);
+    map_done(&c->timers, upgrade_timer_free);
 }
 
 int upgrade_start(struct ctl *ctl)

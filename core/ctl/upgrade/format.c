@@ -18,12 +18,29 @@ static bool is_confirmed(const struct upgrade_node *n, const struct release_vers
            release_version_compare(&running, own) >= 0;
 }
 
+void upgrade_format_warn(const struct upgrade_controller *c, const char *text)
+{
+    const struct ctl *ctl = c->unit.ctl;
+    if (ctl->warn)
+        ctl->warn(ctl->client_ctx, "stored-format", text);
+}
+
+/* Nothing but the owner's annotation ends this wait. */
+static const char *request_annotation(struct upgrade_pass *pass, const struct upgrade_node *n)
+{
+    return upgrade_text(pass,
+                        "the upgrade is not finished, because member %s reports no version: once "
+                        "it runs this release and you will not roll back, run kubectl annotate "
+                        "--overwrite member %s " UPGRADE_MEMBER_VERSION "=%s",
+                        n->name, n->name, keelson_version);
+}
+
 int upgrade_format_raise(struct upgrade_pass *pass)
 {
     const struct stored_format *format = &pass->controller->unit.ctl->format;
     struct release_version own;
     struct err err = {0};
-    size_t members = 0;
+    size_t members = 0, unconfirmed = 0;
     int rc = release_version_parse(str_of(keelson_version), &own, &err);
     if (rc < 0)
         return rc;
@@ -32,9 +49,11 @@ int upgrade_format_raise(struct upgrade_pass *pass)
         !pass->controller->unit.ctl->replicas && !cache_count(pass->controller->members);
     UPGRADE_EACH_NODE (n, pass) {
         const bool reads_store = n->control_plane || (all && !n->foreign);
-        if (reads_store && !is_confirmed(n, &own))
-            return 0;
+        const bool waits = reads_store && !is_confirmed(n, &own);
+        if (waits && !n->exists && !pass->format_warning)
+            pass->format_warning = request_annotation(pass, n);
+        unconfirmed += waits;
         members += reads_store;
     }
-    return members ? format->raise(format->ctx, format->newest) : 0;
+    return members && !unconfirmed ? format->raise(format->ctx, format->newest) : 0;
 }

@@ -116,7 +116,7 @@ static const char *version_of_member(struct upgrade_pass *pass, struct object *m
     if (replicas && cstr_eq(replicas->node_name, member->name))
         return keelson_version;
     const struct json *meta = json_get(object_json(member, pass->arena), "metadata");
-    return json_cstr(json_get(json_get(meta, "annotations"), "machine.keelson.dev/version"));
+    return json_cstr(json_get(json_get(meta, "annotations"), UPGRADE_MEMBER_VERSION));
 }
 
 /* `keelson run --role control` has a Member, but no Node. */

@@ -96,6 +96,7 @@ struct upgrade_pass {
     struct json *status; /* a copy, to be changed */
     const char *uid, *version;
     bool stopped;               /* it has ended, or is being deleted */
+    const char *format_warning; /* what the owner must do for a new stored format; or NULL */
     struct upgrade_node *nodes; /* by name */
     size_t node_count;
     struct maintenance maintenance; /* with the phases of this reconcile; set by upgrade_decide */
@@ -153,9 +154,13 @@ void upgrade_release_nodes(struct upgrade_pass *pass);
 void upgrade_drive_nodes(struct upgrade_pass *pass);
 
 /* ---- format.c ---- */
+/* Of a Member without a Node: the version that it runs, as its administrator says. */
+#define UPGRADE_MEMBER_VERSION "machine.keelson.dev/version"
 /* Whether this release writes a stored format that the cluster does not use yet. */
 bool upgrade_format_pending(const struct upgrade_controller *c);
-/* Enables that format if all members are confirmed on this release. */
+/* Shows the text in the cluster's health, until the next call. NULL: nothing. */
+void upgrade_format_warn(const struct upgrade_controller *c, const char *text);
+/* Enables that format if all members are confirmed on this release. May set format_warning. */
 int upgrade_format_raise(struct upgrade_pass *pass) MUST_CHECK;
 
 /* ---- status.c ---- */

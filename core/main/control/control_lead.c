@@ -4,6 +4,7 @@
 #include "api/auth/signing/token_renewal.h"
 #include "api/local.h"
 #include "api/metrics.h"
+#include "api/problems.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "client/cache.h"
@@ -188,6 +189,15 @@ static void write_metrics(void *ctx, struct buf *out)
         sched_write_metrics(l->promoted ? l->promoted : l->sched, out);
 }
 
+static void set_warning(void *ctx, const char *key, const char *text)
+{
+    const struct control_lead *l = ctx;
+    if (text)
+        api_problem_set(l->o.api, key, API_WARNING, "%s", text);
+    else
+        api_problem_clear(l->o.api, key);
+}
+
 static int start_clients(struct control_lead *l, struct err *err)
 {
     static const char *const groups[] = {NULL};
@@ -216,6 +226,7 @@ static int start_clients(struct control_lead *l, struct err *err)
     set_api_addrs(&l->o.env->start, &o);
     set_replicas(l);
     o.format = store_format_port(l->o.store);
+    o.warn = set_warning;
     o.replicas = l->o.peers ? &l->replicas : NULL;
     crypto_random(&o.seed, sizeof o.seed);
     if ((rc = ctl_new(&o, &l->ctl, err)) < 0)

@@ -30,6 +30,7 @@
 
 static struct unit_fixture f;
 static uint32_t format;
+static char warning[512];
 
 static uint32_t format_current(void *ctx)
 {
@@ -42,6 +43,13 @@ static int format_raise(void *ctx, uint32_t to)
     (void)ctx;
     format = to;
     return 0;
+}
+
+static void keep_warning(void *ctx, const char *key, const char *text)
+{
+    (void)ctx;
+    (void)key;
+    snprintf(warning, sizeof warning, "%s", text ? text : "");
 }
 
 static const char *quoted(const char *text)
@@ -58,6 +66,7 @@ static void begin(const char *upgrades, const char *nodes, const char *members)
     unit_open(&f);
     format = 1;
     f.ctl.format = (struct stored_format){2, format_current, format_raise, NULL};
+    f.ctl.warn = keep_warning;
     unit_start(&f, upgrade_start);
     unit_list(&f, UPGRADES, 10, quoted(upgrades));
     unit_list(&f, "/api/v1/nodes", 10, quoted(nodes));
@@ -110,12 +119,40 @@ static void a_format_is_raised_only_when_all_members_are_confirmed(void **state)
     unit_list(&f, MACHINES, 10, machine("a", keelson_version, "Confirmed", ""));
     unit_pass(&f, 1000);
     assert_int_equal(format, 1); /* b has no NodeMachine */
+    assert_string_equal(warning, "");
     report(machine("b", "0.1.0", "RolledBack", ""));
     assert_int_equal(format, 1);
     report(machine("b", keelson_version, "Trial", ""));
     assert_int_equal(format, 1);
     report(machine("b", keelson_version, "Confirmed", ""));
     assert_int_equal(format, 2);
+}
+
+static void annotate(const char *version, int revision)
+{
+    char text[256];
+    snprintf(text, sizeof text,
+             "{'metadata':{'name':'b','uid':'b','resourceVersion':'%d','annotations':{"
+             "'machine.keelson.dev/version':'%s'}}}",
+             revision, version);
+    unit_event(&f, API "members", "MODIFIED", quoted(text));
+    unit_pass(&f, 1000);
+}
+
+static void a_member_without_a_node_is_named_until_its_annotation_is_right(void **state)
+{
+    static const char *const wrong[] = {"", "0.3.0", "v9.0.0", "9.0", "latest"};
+    (void)state;
+    begin("", NODE("a"), NODE("a") "," NODE("b"));
+    unit_list(&f, MACHINES, 10, machine("a", keelson_version, "Confirmed", ""));
+    for (int i = 0; i < (int)(sizeof wrong / sizeof wrong[0]); i++) {
+        annotate(wrong[i], 20 + i);
+        assert_int_equal(format, 1);
+        assert_non_null(strstr(warning, "member b machine.keelson.dev/version="));
+    }
+    annotate(strrchr(warning, '=') + 1, 30);
+    assert_int_equal(format, 2);
+    assert_string_equal(warning, "");
 }
 
 static void without_members_a_format_waits_for_all_nodes(void **state)
@@ -247,6 +284,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(a_format_is_raised_only_when_all_members_are_confirmed, teardown),
+        cmocka_unit_test_teardown(a_member_without_a_node_is_named_until_its_annotation_is_right,
+                                  teardown),
         cmocka_unit_test_teardown(without_members_a_format_waits_for_all_nodes, teardown),
         cmocka_unit_test_teardown(
             no_format_is_raised_during_an_upgrade_and_nodes_are_told_the_current_one, teardown),

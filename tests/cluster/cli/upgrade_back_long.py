@@ -1,0 +1,95 @@
+#!/usr/bin/env python3
+# binary: shipped
+"""The section on Linux hosts in docs/operate/upgrade.md, from 0.3.0 and back, with members that run --role control.
+Needs root."""
+
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "lib"))
+import hosts  # noqa: E402
+from pods import same  # noqa: E402
+from released_build import release_build  # noqa: E402
+from waiting import DEADLINE, until  # noqa: E402
+
+OLD, NEW = str(release_build("0.3.0").absolute() / "keelson"), hosts.KEELSON
+WITHOUT_NODE, WORKER = ("node2", "node3"), "node4"
+RAISED = "the stored format is now"
+
+
+def keelson(h: hosts.Hosts, *words: str) -> str:
+    r = subprocess.run([h.binary, *words, "--kubeconfig", h.kubeconfig("node1")], capture_output=True, text=True, timeout=DEADLINE)
+    assert r.returncode == 0, r.stdout + r.stderr
+    return r.stdout
+
+
+def is_raised(h: hosts.Hosts) -> bool:
+    return any(RAISED in Path(h.host(name).log).read_text().rpartition("upgraded\n")[2] for name in h.controls)
+
+
+def wait_voters(h: hosts.Hosts) -> None:
+    until(lambda: sorted(m["status"]["role"] for m in h.api().list("members")), lambda roles: roles == ["Leader", "Voter", "Voter"])
+
+
+def store(h: hosts.Hosts, name: str) -> None:
+    h.api().create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}})
+
+
+def upgrade(h: hosts.Hosts) -> None:
+    """a cluster of 0.3.0 is backed up and upgraded"""
+    h.install(OLD)
+    for name in WITHOUT_NODE:
+        h.host(name).options += ["--role", "control"]
+    h.up()
+    wait_voters(h)
+    store(h, "before")
+    keelson(h, "backup", f"{h.dir}/cluster.backup")
+    h.install(NEW)
+    for name, host in h.hosts.items():
+        h.stop(name)
+        with open(host.log, "a") as log:
+            print("upgraded", file=log)
+        h.start(name)
+
+
+def annotate(h: hosts.Hosts) -> None:
+    """health has a command for each member that the stored format waits for, also after a wrong annotation"""
+    h.kubectl("node1", "annotate", "member", *WITHOUT_NODE, "machine.keelson.dev/version=v0.4.0")
+    done: list[str] = []
+
+    def commands() -> list[str]:
+        return [c for c in re.findall(r"run kubectl (annotate .*)", keelson(h, "health")) if c not in done]
+
+    assert not is_raised(h)
+    while until(lambda: commands() or is_raised(h)) and (pending := commands()):
+        h.kubectl("node1", *pending[0].split())
+        done.append(pending[0])
+    assert is_raised(h) and done and {c.split()[3] for c in done} <= set(WITHOUT_NODE), done
+    until(lambda: "not finished" not in keelson(h, "health"))
+    store(h, "after")
+
+
+def go_back(h: hosts.Hosts) -> None:
+    """the backup brings back 0.3.0, and the other nodes follow"""
+    for name in h.controls:
+        h.stop(name)
+    h.install(OLD)
+    first = h.host("node1")
+    h.inside("node1", h.binary, "restore", f"{h.dir}/cluster.backup", "--data", first.data, "--config", first.config, "--yes")
+    h.start("node1")
+    h.stop(WORKER)
+    h.start(WORKER)
+    for name in WITHOUT_NODE:
+        h.wipe(name)
+        h.start(name)
+    wait_voters(h)
+    until(lambda: [m["status"]["version"][:4] for m in h.api().list("nodemachines")], lambda versions: versions == ["0.3.", "0.3."])
+    keelson(h, "health", "--wait")
+    same({m["metadata"]["name"] for m in h.api().list("configmaps")} & {"before", "after"}, {"before"})
+
+
+hosts.enter_namespace()
+sys.exit(hosts.run(hosts.Hosts(4, control=3, config="backup: {passphrase: a passphrase of this test}\n"),
+                   [(step.__doc__, step) for step in (upgrade, annotate, go_back)]))
