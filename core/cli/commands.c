@@ -153,7 +153,8 @@ const struct cli_command cli_commands[] = {
      "  --timeout DURATION        how long to wait (default 1h; 0: no limit)\n"
      "  --yes                     do not ask for confirmation; also -y"},
     {"upgrade", "check", upgrade_check_main, "",
-     "Lists the objects that an upgrade to this program's release may affect."},
+     "Lists the objects that an upgrade to this program's release may affect.\n"
+     "Exit status 0 also if it finds some, and 1 if the search is incomplete."},
     {"upgrade", "start", upgrade_start_main, "RELEASE... [FLAG...]",
      "Upgrades the appliances. RELEASE is an image in a registry, or a file for each architecture.\n"
      "  --version VERSION         version of the image, if its tag is not one\n"

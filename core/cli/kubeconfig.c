@@ -144,6 +144,10 @@ int kubeconfig_select(struct arena *a, const struct json *merged,
     const char *server = setting(flags->server, cluster, "server");
     if (!server[0] && (context || cluster))
         return err_set(err, E_INVALID, "the kubeconfig's cluster has no server");
+    if (!server[0] && !json_count(json_get(merged, "contexts")))
+        return err_set(
+            err, E_NOT_FOUND,
+            "the kubeconfig has no contexts: name a cluster's kubeconfig with --kubeconfig FILE");
     if (!server[0])
         return err_set(err, E_NOT_FOUND,
                        "the kubeconfig has no current-context: choose one with --context NAME");

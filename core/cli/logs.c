@@ -31,7 +31,8 @@ static int fetch(struct session *s, const struct session_request *r, struct err 
     const int rc = session_request(s, r, NULL, err);
     if (session_is_transient(rc) && !s->rescue)
         return err_wrap(err, rc,
-                        "the API does not deliver it (try --rescue with the node's address)");
+                        "the API does not deliver it (try --rescue with the node's address, or on "
+                        "a Linux host journalctl -u keelson)");
     return rc;
 }
 

@@ -4,6 +4,8 @@
 #include "cli/upgrade.h"
 #include "cli/upgrade_changes.h"
 
+#define STEPS "docs/operate/upgrade-steps.md"
+
 struct search {
     struct arena *arena;
     const char *list;
@@ -33,9 +35,8 @@ static void examine(void *ctx, const struct json *object)
 static void print(const struct json *found, size_t max_names)
 {
     if (json_count(found))
-        terminal_line(stdout,
-                      "These changes of " UPGRADE_CHANGES_RELEASE
-                      " may affect your objects. \"Upgrade steps\" in the manual says what to do.");
+        terminal_line(stdout, "These changes of " UPGRADE_CHANGES_RELEASE
+                              " may affect your objects. " STEPS " says what to do.");
     for (const struct json *change = json_first(found); change; change = change->next) {
         size_t shown = 0;
         terminal_line(stdout, STR_FMT ":", STR_ARG(change->key));
@@ -95,11 +96,14 @@ static int report(struct session *s, size_t max_names, struct err *err)
         return err_set(err, E_NOMEM, "out of memory");
     print(search.found, max_names);
     if (forbidden[0])
-        return err_set(err, E_FORBIDDEN, "you may not read these, so they were not checked:%s",
+        return err_set(err, E_FORBIDDEN,
+                       "you may not read these, so they were not checked:%s; run the check as a "
+                       "cluster administrator",
                        forbidden);
     if (!json_count(search.found))
         terminal_line(stdout, "No object was found that the changes of " UPGRADE_CHANGES_RELEASE
                               " affect.");
+    terminal_line(stdout, "See \"Cases that it cannot find\" in " STEPS " too.");
     return 0;
 }
 

@@ -222,7 +222,7 @@ static void pass_to_control(struct front_call *c, const struct http_head *head)
 {
     struct front *f = c->front;
     if (!f->control) {
-        front_put_off(c, 503, "ServiceUnavailable", "the control plane is starting");
+        front_put_off(c, 503, "ServiceUnavailable", "the control plane is starting; if this lasts, read the node's log");
         return;
     }
     if (!front_pools_admit_queued(c))

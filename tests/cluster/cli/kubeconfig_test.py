@@ -72,7 +72,7 @@ def files_are_merged_and_the_first_wins(api: MockAPI) -> None:
     assert "no context 'typo'; it has '2024', 'lost', 'c'" in refusal(api, "--context", "typo", KUBECONFIG=both)
     assert "no cluster 'gone'" in refusal(api, "--context", "lost", KUBECONFIG=both)
     assert call(api, "--context", "lost", "--cluster", "c", KUBECONFIG=both).user == "bob"
-    assert "--context" in refusal(api, KUBECONFIG="empty")
+    assert "has no contexts" in refusal(api, KUBECONFIG="empty")
 
 
 def files_are_read_as_people_save_them(api: MockAPI) -> None:
@@ -92,6 +92,7 @@ def mistakes_are_named(api: MockAPI) -> None:
                           ("clusters:\n- name: c\n  cluster:\n    server: [a]\n", "line 4: server: expected a string"),
                           ("users:\n- name: u\n  user: {client-key-data: DATA+OMITTED!}\n", "client-key-data: expected base64"),
                           ("users: [{name: u}, {name: u}]\n", "two users have the name 'u'"), ("[]", "expected a mapping"),
+                          ("name: node1\n", "has no contexts"), ("contexts: [{name: c, context: {}}]\n", "no current-context"),
                           ("users:\n\t- name: u\n", "indented with a tab"), ("a: b\nc:\u00a0d\ne: f\n", "no-break space")]:
         (api.dir / "broken").write_text(text)
         assert message in (output := refusal(api, KUBECONFIG="broken")), output

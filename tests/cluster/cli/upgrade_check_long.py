@@ -18,7 +18,8 @@ from released_build import release_build  # noqa: E402
 from waiting import DEADLINE, retry, until  # noqa: E402
 
 OLD, NEW = str(release_build("0.3.0").absolute() / "keelson"), hosts.KEELSON
-NOTHING = "No object was found that the changes of 0.4.0 affect.\n"
+NOTHING = ("No object was found that the changes of 0.4.0 affect.\n"
+           'See "Cases that it cannot find" in docs/operate/upgrade-steps.md too.\n')
 # Outlives each release, as systemd does.
 SERVICE = ["bash", "-c", 'while "$@"; do :; done', "service"]
 NODES = ("node1", "node2", "node3")

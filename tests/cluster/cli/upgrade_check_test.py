@@ -95,7 +95,8 @@ def unaffected(c: Control) -> None:
     c.start()
     for each in UNAFFECTED:
         c.api.create(each)
-    same(check(c), "No object was found that the changes of 0.4.0 affect.\n")
+    same(check(c), "No object was found that the changes of 0.4.0 affect.\n"
+                   'See "Cases that it cannot find" in docs/operate/upgrade-steps.md too.\n')
 
 
 def affected(c: Control) -> None:
