@@ -25,14 +25,13 @@ void upgrade_format_warn(const struct upgrade_controller *c, const char *text)
         ctl->warn(ctl->client_ctx, "stored-format", text);
 }
 
-/* Nothing but the owner's annotation ends this wait. */
 static const char *request_annotation(struct upgrade_pass *pass, const struct upgrade_node *n)
 {
     return upgrade_text(pass,
-                        "the upgrade is not finished, because member %s reports no version: once "
-                        "it runs this release and you will not roll back, run kubectl annotate "
-                        "--overwrite member %s " UPGRADE_MEMBER_VERSION "=%s",
-                        n->name, n->name, keelson_version);
+                        "the upgrade is not finished, because member %s reports no version: remove "
+                        "it if it is gone, or once all members run this release, run kubectl "
+                        "annotate --overwrite members --all " UPGRADE_MEMBER_VERSION "=%s",
+                        n->name, keelson_version);
 }
 
 int upgrade_format_raise(struct upgrade_pass *pass)
@@ -40,7 +39,8 @@ int upgrade_format_raise(struct upgrade_pass *pass)
     const struct stored_format *format = &pass->controller->unit.ctl->format;
     struct release_version own;
     struct err err = {0};
-    size_t members = 0, unconfirmed = 0;
+    const struct upgrade_node *without_version = NULL;
+    size_t members = 0;
     int rc = release_version_parse(str_of(keelson_version), &own, &err);
     if (rc < 0)
         return rc;
@@ -49,11 +49,16 @@ int upgrade_format_raise(struct upgrade_pass *pass)
         !pass->controller->unit.ctl->replicas && !cache_count(pass->controller->members);
     UPGRADE_EACH_NODE (n, pass) {
         const bool reads_store = n->control_plane || (all && !n->foreign);
-        const bool waits = reads_store && !is_confirmed(n, &own);
-        if (waits && !n->exists && !pass->format_warning)
-            pass->format_warning = request_annotation(pass, n);
-        unconfirmed += waits;
         members += reads_store;
+        if (!reads_store || is_confirmed(n, &own))
+            continue;
+        if (n->exists)
+            return 0;
+        without_version = n;
     }
-    return members && !unconfirmed ? format->raise(format->ctx, format->newest) : 0;
+    if (without_version) {
+        pass->format_warning = request_annotation(pass, without_version);
+        return 0;
+    }
+    return members ? format->raise(format->ctx, format->newest) : 0;
 }

@@ -55,18 +55,12 @@ def upgrade(h: hosts.Hosts) -> None:
 
 
 def annotate(h: hosts.Hosts) -> None:
-    """health has a command for each member that the stored format waits for, also after a wrong annotation"""
+    """health has the command that the stored format waits for, also after a wrong annotation"""
     h.kubectl("node1", "annotate", "member", *WITHOUT_NODE, "machine.keelson.dev/version=v0.4.0")
-    done: list[str] = []
-
-    def commands() -> list[str]:
-        return [c for c in re.findall(r"run kubectl (annotate .*)", keelson(h, "health")) if c not in done]
-
+    command = until(lambda: re.findall(r"run kubectl (annotate .*)", keelson(h, "health")))[0]
     assert not is_raised(h)
-    while until(lambda: commands() or is_raised(h)) and (pending := commands()):
-        h.kubectl("node1", *pending[0].split())
-        done.append(pending[0])
-    assert is_raised(h) and done and {c.split()[3] for c in done} <= set(WITHOUT_NODE), done
+    h.kubectl("node1", *command.split())
+    until(lambda: is_raised(h))
     until(lambda: "not finished" not in keelson(h, "health"))
     store(h, "after")
 
@@ -85,7 +79,9 @@ def go_back(h: hosts.Hosts) -> None:
         h.wipe(name)
         h.start(name)
     wait_voters(h)
-    until(lambda: [m["status"]["version"][:4] for m in h.api().list("nodemachines")], lambda versions: versions == ["0.3.", "0.3."])
+    renewed = h.api().get("lease", WORKER, namespace="kube-node-lease")["spec"]["renewTime"]
+    until(lambda: h.api().get("lease", WORKER, namespace="kube-node-lease")["spec"]["renewTime"] > renewed)
+    same([m["status"]["version"][:4] for m in h.api().list("nodemachines")], ["0.3.", "0.3."])
     keelson(h, "health", "--wait")
     same({m["metadata"]["name"] for m in h.api().list("configmaps")} & {"before", "after"}, {"before"})
 

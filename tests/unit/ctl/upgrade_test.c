@@ -144,14 +144,28 @@ static void a_member_without_a_node_is_named_until_its_annotation_is_right(void 
     static const char *const wrong[] = {"", "0.3.0", "v9.0.0", "9.0", "latest"};
     (void)state;
     begin("", NODE("a"), NODE("a") "," NODE("b"));
-    unit_list(&f, MACHINES, 10, machine("a", keelson_version, "Confirmed", ""));
+    unit_list(&f, MACHINES, 10, machine("a", keelson_version, "Trial", ""));
+    unit_pass(&f, 1000);
+    assert_string_equal(warning, "");
+    report(machine("a", keelson_version, "Confirmed", ""));
     for (int i = 0; i < (int)(sizeof wrong / sizeof wrong[0]); i++) {
         annotate(wrong[i], 20 + i);
         assert_int_equal(format, 1);
-        assert_non_null(strstr(warning, "member b machine.keelson.dev/version="));
+        assert_non_null(strstr(warning, "member b reports no version"));
     }
     annotate(strrchr(warning, '=') + 1, 30);
     assert_int_equal(format, 2);
+    assert_string_equal(warning, "");
+}
+
+static void the_warning_ends_with_the_leadership(void **state)
+{
+    (void)state;
+    begin("", "", NODE("b"));
+    unit_list(&f, MACHINES, 10, "");
+    unit_pass(&f, 1000);
+    assert_string_not_equal(warning, "");
+    unit_close(&f);
     assert_string_equal(warning, "");
 }
 
@@ -286,6 +300,7 @@ int main(void)
         cmocka_unit_test_teardown(a_format_is_raised_only_when_all_members_are_confirmed, teardown),
         cmocka_unit_test_teardown(a_member_without_a_node_is_named_until_its_annotation_is_right,
                                   teardown),
+        cmocka_unit_test(the_warning_ends_with_the_leadership),
         cmocka_unit_test_teardown(without_members_a_format_waits_for_all_nodes, teardown),
         cmocka_unit_test_teardown(
             no_format_is_raised_during_an_upgrade_and_nodes_are_told_the_current_one, teardown),
