@@ -1,7 +1,8 @@
 /*
  * Runs a fuzz target over its corpus as an ordinary test, without libFuzzer. The corpus of
  * tests/fuzz/SUBJECT/NAME_fuzz.c is tests/fuzz/corpus/NAME/; files or folders may be named instead, which is
- * how a crash is replayed. The empty input is always tried too.
+ * how a crash is replayed. The empty input is always tried too, also without a pointer, as a zeroed
+ * struct str has it.
  */
 #include <dirent.h>
 #include <stdint.h>
@@ -60,6 +61,7 @@ int main(int argc, char **argv)
     uint8_t *nothing = calloc(1, 1);
     LLVMFuzzerTestOneInput(nothing, 0);
     free(nothing);
+    LLVMFuzzerTestOneInput(NULL, 0);
     for (int i = 1; i < argc; i++)
         failures += replay(argv[i]);
 

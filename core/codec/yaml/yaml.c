@@ -435,6 +435,8 @@ static int parse(struct reader *r, const struct json_options *options, struct js
                                         : LIMIT_YAML_NODES;
     if (!yaml_parser_initialize(&r->parser))
         return fail_memory(r);
+    if (!r->text.p) /* libyaml asserts on that */
+        r->text = STR("");
     yaml_parser_set_input_string(&r->parser, (const unsigned char *)r->text.p, r->text.n);
     struct json *root = NULL;
     int rc = read_stream(r, &root);

@@ -256,6 +256,14 @@ def refusals(c):
     expect('duplicate entries for key [name="A"]' in out, out)
 
 
+def empty_bodies(c: Control) -> None:
+    for path in "deployments/web", "deployments/web/scale", "deployments/web/status":
+        for media_type in "merge-patch+json", "json-patch+json", "strategic-merge-patch+json", "apply-patch+yaml":
+            status, _, body = c.api.request("PATCH", f"/apis/apps/v1/namespaces/default/{path}?fieldManager=a", b"",
+                                            Content_Type=f"application/{media_type}")
+            expect(status == 400, f"{path}, {media_type}: {body!r}")
+
+
 run(Control(), (
     ("the control plane starts", lambda c: c.start()),
     ("what is applied is created and owned by kubectl", creates),
@@ -270,4 +278,5 @@ run(Control(), (
     ("a field that another manager's version lacks does not stop an apply", field_missing_in_a_managers_version),
     ("the documents announce apply patches", patch_types),
     ("bad configurations are refused as upstream words it", refusals),
+    ("a patch without a body is refused", empty_bodies),
 ))

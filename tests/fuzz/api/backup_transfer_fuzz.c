@@ -72,7 +72,8 @@ static void exchange(struct simulation *s, struct arena *a, struct str input)
     const struct str request = arena_str(a, buf_str(&run.sent));
     char *message = arena_alloc(a, input.n + 1);
     ASSERT(request.n && message);
-    memcpy(message, input.p, input.n);
+    if (input.n)
+        memcpy(message, input.p, input.n);
     if (input.n >= ID_OFFSET + ID_BYTES)
         memcpy(message + ID_OFFSET, request.p + ID_OFFSET, ID_BYTES);
     backup_transfers_receive(run.all, MEMBER, str_make(message, input.n));

@@ -65,7 +65,8 @@ static void erase_backup(const uint8_t *data, size_t size)
     const struct gpt_partition p = {.last = SECTORS - 1};
     struct backup_partition_source backup;
     memset(bytes, 0, SECTOR);
-    memcpy(bytes, data, size < SECTOR ? size : SECTOR);
+    if (size)
+        memcpy(bytes, data, size < SECTOR ? size : SECTOR);
     ASSERT(backup_partition_erase(&disk, &p, NULL) == 0);
     ASSERT(backup_partition_open(&disk, &p, &backup, NULL) == -E_CORRUPT);
 }

@@ -49,7 +49,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const struct disk_ops ops = {.read = read_bytes, .write = write_bytes, .sync = sync_bytes, .size = size_of_bytes};
     const struct disk disk = {&ops, NULL};
-    struct disk_file file = {mem_dup(data, size ? size : 1), size};
+    struct disk_file file = {mem_dup(data, size), size};
     struct fat_place place = {.disk = &disk, .file = &file};
     struct err err = {0};
     if (!file.p)

@@ -235,6 +235,9 @@ static void empty_input_is_null(void **state)
     (void)state;
     expect("", "null");
     expect("# nothing\n", "null");
+    struct json *j;
+    assert_int_equal(yaml_parse(&arena, (struct str){0}, NULL, &j, NULL, NULL), 0);
+    assert_true(json_is(j, JSON_NULL));
 }
 
 int main(void)
