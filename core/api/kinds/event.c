@@ -113,6 +113,9 @@ static void check_new(struct write *w)
 {
     static const char *const old[] = {"firstTimestamp", "lastTimestamp", "count", "source"};
     struct str type = json_path_str(w->object, "type");
+    if (w->name.n)
+        field_check_name(&w->errors, FIELD(FIELD(NULL, "metadata"), "name"), w->name,
+                         names_dns1123_subdomain);
     check_series(w);
     if (!json_path_str(w->object, "eventTime").n)
         field_required(&w->errors, FIELD(NULL, "eventTime"), "");
@@ -162,6 +165,7 @@ const struct kind kind_event = {
     .group = "",
     .resource = "events",
     .flags = KIND_CREATE_ON_UPDATE | KIND_META_LAST,
+    .name_rule = names_path_segment,
     .fields = event_fields,
     .validate = validate,
     .validate_update = validate_update,
