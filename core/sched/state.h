@@ -46,7 +46,8 @@ struct sched_nominated {
 struct sched_image {
     int64_t size_bytes;
     uint32_t nodes; /* that have it */
-    char name[];
+    size_t name_bytes;
+    char name[]; /* may contain NUL */
 };
 
 enum { SCHED_NO_DOMAIN = 0 }; /* the node has no such label */

@@ -177,7 +177,7 @@ static void images_leave(struct sched_state *s, struct sched_node *n)
     for (size_t i = 0; i < n->image_count; i++) {
         struct sched_image *g = n->images[i];
         if (--g->nodes == 0) {
-            map_remove(&s->images, str_of(g->name));
+            map_remove(&s->images, str_make(g->name, g->name_bytes));
             mem_free(g);
         }
     }
@@ -190,9 +190,10 @@ static struct sched_image *image_enter(struct sched_state *s, struct str name, i
 {
     struct sched_image *g = map_get(&s->images, name);
     if (!g) {
-        g = mem_zalloc(sizeof *g + name.n + 1);
+        g = mem_zalloc(sizeof *g + name.n);
         if (!g)
             return NULL;
+        g->name_bytes = name.n;
         memcpy(g->name, name.p, name.n);
         if (map_set(&s->images, name, g, NULL) < 0) {
             mem_free(g);
