@@ -181,7 +181,7 @@ void ctl_index_pod_node(const struct json *tree, void (*emit)(void *, const char
 void ctl_tell_once(struct map *told, struct plan *p, const struct json *about, const char *type,
                    const char *reason, const char *component, const char *message)
 {
-    struct str uid = json_path_str(about, "metadata.uid");
+    struct str uid = str_of(json_path_cstr(about, "metadata.uid")); /* as in struct object, by which it is removed */
     void *hash = (void *)(uintptr_t)(str_hash(str_of(message)) | 1); /* a number, never followed */
     if (map_get(told, uid) != hash && map_set(told, uid, hash, NULL) == 0)
         plan_event_always(p, about, type, reason, component, message);

@@ -1,4 +1,6 @@
 /* The garbage collector, and quotas, with resources that come and go. */
+#include "ctl/objects/garbage.h"
+
 #include "objects_fixture.h"
 
 #define MAPS     "/api/v1/configmaps"
@@ -167,6 +169,19 @@ static void aggregated_objects_own_and_are_owned(void **state)
     objects_accept(&f, "PATCH", MAP "owner", "'finalizers':[]");
 }
 
+static void a_warning_is_forgotten_with_an_aggregated_object_whose_uid_has_a_nul(void **state)
+{
+    const struct garbage *g = (struct garbage *)LIST_FIRST(&f.ctl.units, struct ctl_unit, link);
+    const char *metadata =
+        ",'uid':'a\\u0000b'" OWNED(REFERENCE("apps/v1beta1", "Deployment", "absent"));
+    (void)state;
+    objects_aggregate(&f, true, VERBS);
+    put(FLUNDERS, "ADDED", "f", metadata);
+    assert_int_equal(g->told.count, 1);
+    put(FLUNDERS, "DELETED", "f", metadata);
+    assert_int_equal(g->told.count, 0);
+}
+
 static void only_its_server_can_say_that_an_aggregated_owner_is_gone(void **state)
 {
     (void)state;
@@ -299,6 +314,7 @@ int main(void)
         T(names_cannot_change_the_path_of_a_request),
         T(only_a_dependent_with_dependents_is_deleted_in_the_foreground),
         T(aggregated_objects_own_and_are_owned),
+        T(a_warning_is_forgotten_with_an_aggregated_object_whose_uid_has_a_nul),
         T(only_its_server_can_say_that_an_aggregated_owner_is_gone),
         T(a_server_that_does_not_list_delays_only_orphaning_and_not_for_long),
         T(a_watch_that_ends_at_once_is_not_repeated_at_once),
