@@ -70,13 +70,15 @@ void routing_wake(struct routing *r, const char *what)
 
 void job_depend(struct job *j, const char *what)
 {
+    if (!*what) /* job_text is out of memory */
+        return;
     struct map *all = &j->routing->readers, *keys = map_get(all, str_of(what));
     if (!keys &&
         (!(keys = mem_zalloc(sizeof *keys)) || map_set(all, str_of(what), keys, NULL) < 0)) {
         mem_free(keys);
         j->a->failed = true;
     } else if (!map_has(keys, str_of(j->key))) {
-        buf_printf(&j->read, "%s\n", what);
+        buf_append(&j->read, what, strlen(what) + 1);
         j->a->failed |= map_set(keys, str_of(j->key), NULL, NULL) < 0;
     }
 }
@@ -84,8 +86,7 @@ void job_depend(struct job *j, const char *what)
 static void forget_reads(struct routing *r, struct str key)
 {
     CLEANUP_FREE char *read = map_remove(&r->read, key);
-    struct str rest = str_of(read), what;
-    while (str_split(&rest, '\n', &what)) {
+    for (struct str what = str_of(read); what.n; what = str_of(what.p + what.n + 1)) {
         struct map *keys = map_get(&r->readers, what);
         if (keys)
             map_remove(keys, key);
@@ -293,7 +294,7 @@ static void object_job(struct job *j)
 static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p, struct err *err)
 {
     struct job j = {.routing = ctx, .a = a, .plan = p, .key = key, .kind = KIND__COUNT};
-    buf_init(&j.read, LIMIT_BODY_BYTES);
+    buf_init(&j.read, LIMIT_RECONCILE_ARENA);
     forget_reads(j.routing, str_of(key));
     if (cstr_eq(key, ROUTING_NODES))
         nodes_job(&j);

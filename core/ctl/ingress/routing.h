@@ -70,7 +70,7 @@ struct routing {
         char version[64];
     } sources[KIND__COUNT];
     struct map readers; /* what -> struct map of keys */
-    struct map read;    /* key -> what, each with a line feed */
+    struct map read;    /* key -> what, each terminated, then an empty one */
     struct map told;
     struct map holders;       /* claims.c's */
     struct map nodes;         /* nodes.c's */
