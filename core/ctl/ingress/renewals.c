@@ -3,6 +3,7 @@
  * controller did not create is never replaced. CAs rate-limit orders, so one object at a time owns
  * a Secret; its claim (claims.c) keeps that across restarts.
  */
+#include "codec/names.h"
 #include "ctl/ingress/renewal.h"
 #include "ctl/ingress/renewal_schedule.h"
 
@@ -43,6 +44,8 @@ void renewal_want(struct job *j, const char *secret, const char *host)
         job_problem(j, ASKS " needs the annotation " ACME_DIRECTORY " on its class");
     else if (!*host || *host == '*')
         job_problem(j, ASKS " needs exact host names: a wildcard cannot be validated by http-01");
+    else if (names_dns1123_subdomain(str_of(secret))) /* a Gateway's reference may be any text */
+        job_problem(j, ASKS " needs a valid name for the Secret");
     else
         job_add_name(j, hosts_of(j, secret), host);
 }

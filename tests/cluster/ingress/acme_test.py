@@ -101,6 +101,9 @@ def a_gateway_gets_one_and_it_is_renewed(c: Bed) -> None:
     first, lasting = chain(c, "gate"), chain(c, "shop")
     becomes(lambda: (chain(c, "gate") != first, who("gate.test", port=8443, trust=root)), (True, 404))
     same(chain(c, "shop"), lasting)
+    c.put("Gateway", "odd", ASKS, spec={"gatewayClassName": "short", "listeners": [
+        {"name": "tls", "port": 8443, "protocol": "HTTPS", "hostname": "odd.test", "tls": {"certificateRefs": [{"name": "a,Host/b c"}]}}]})
+    c.told("odd", "needs a valid name for the Secret")
 
 
 @functools.cache
