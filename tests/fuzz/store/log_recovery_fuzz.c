@@ -1,7 +1,8 @@
 /*
  * Opening a store whose files an enemy wrote. The first byte chooses: 0 a raw log file, 1 the
  * payload of a frame with good checksums, 2 a raw snapshot, 3 the payload of a good snapshot
- * block, 4 a raw hard file. It may refuse; a store that opens must take a command and open again.
+ * block, 4 a raw hard file. It may refuse; a store that opens as its own only voter must take a
+ * command and open again.
  */
 #include <stdlib.h>
 
@@ -115,6 +116,12 @@ static void plant(struct sim_disk *disk, unsigned kind, const uint8_t *p, size_t
     }
 }
 
+static bool is_only_voter(const struct store *s, uint64_t id)
+{
+    const struct raft_members *m = store_members(s);
+    return m->count == 1 && m->at[0].id == id && !m->at[0].learner;
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -126,17 +133,19 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     node_init(&node);
     sim_disk_allocate_off(disk);
     require(node_open(&node, sim_disk_port(disk)) == 0);
+    const uint64_t id = log_id_of(disk);
+    require(is_only_voter(node.store, id));
     node_close(&node);
     plant(disk, data[0] % 5, data + 1, size - 1);
-    if (node_open(&node, sim_disk_port(disk)) == 0) {
+    if (node_open(&node, sim_disk_port(disk)) < 0) {
+        require(node.err.text[0] != 0);
+    } else if (is_only_voter(node.store, id)) {
         int64_t revision = store_revision(node.store);
         int rc = node_put(&node, "fuzz", "value");
         require(rc == 0 && store_revision(node.store) == revision + 1);
         node_close(&node);
         require(node_open(&node, sim_disk_port(disk)) == 0);
         require(store_revision(node.store) == revision + 1);
-    } else {
-        require(node.err.text[0] != 0);
     }
     node_done(&node);
     sim_disk_free(disk);

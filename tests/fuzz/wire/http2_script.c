@@ -16,6 +16,7 @@ struct request {
     unsigned options, stream, connection;
     int status;
     size_t received_bytes;
+    bool paused;    /* at some time, so its head may be from an earlier connection */
     bool delimited; /* HTTP/1.1 ends it by its head, and not by the end of the stream */
 };
 
@@ -58,11 +59,13 @@ static void on_head(void *ctx, const struct http_head *head)
     ASSERT(r->handle && !r->status && head->status >= 200 && head->status <= 999);
     r->status = head->status;
     r->connection = server.connection;
-    for (const struct http_header *h = head->headers; h < head->headers + head->header_count; h++)
+    for (size_t i = 0; i < head->header_count; i++) {
+        const struct http_header *h = &head->headers[i];
         if (str_eq_nocase(h->name, STR("x-stream")) && h->value.n == 1) {
             r->stream = (unsigned)h->value.p[0] % DIGITS;
             r->delimited = head->content_length >= 0 || r->status == 204 || r->status == 304;
         }
+    }
 }
 
 static void on_body(void *ctx, struct str bytes)
@@ -184,7 +187,8 @@ static bool accept_connection(void)
     if (net.ops->accept(net.ctx, server.listener, &fd, &peer) < 0)
         return false;
     for (const struct request *r = server.requests; r < server.requests + DIGITS; r++)
-        server.untracked |= server.connection && r->handle && !r->status && server.fd >= 0;
+        server.untracked |=
+            server.connection && r->handle && !r->status && (server.fd >= 0 || r->paused);
     disconnect();
     server.fd = fd;
     server.connection++;
@@ -257,6 +261,7 @@ static void run_step(int letter, unsigned n, unsigned flags, struct str text)
         mem_fail_nth(n * DIGITS + flags);
         break;
     case 'o':
+        server.requests[n].paused |= flags & 1;
         server.client->act(server.requests[n].handle, flags & 1);
         break;
     }

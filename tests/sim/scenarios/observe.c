@@ -170,8 +170,10 @@ void append_config(const struct machine *m, const char *yaml)
 
 void restart_with_config(struct machine *m, const char *yaml)
 {
+    const int before = log_count(m, sim_text("node %s is registered", m->name));
     append_config(m, yaml);
     machine_restart_service(m);
-    log_await(m, sim_text("node %s is registered", m->name), 60);
+    WITHIN(60, unless(log_count(m, sim_text("node %s is registered", m->name)) > before,
+                      "%s is not registered", m->name));
     WITHIN(30, machine_is_ready(m));
 }
