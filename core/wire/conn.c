@@ -320,27 +320,33 @@ static void send_bulk(struct conn *c, struct str *bytes)
     *bytes = str_make(bytes->p + n, bytes->n - (size_t)n);
 }
 
+/* Told from the loop: the caller is in the middle of something. */
+static int fail_write(struct conn *c, int rc)
+{
+    c->peer_ended = true;
+    set_deadline(c, 0);
+    return rc;
+}
+
 int conn_write(struct conn *c, struct str bytes)
 {
     if (c->state == CLOSED || c->state == FINISHING || c->write_error)
         return -E_CLOSED;
     if (c->tls && c->state == OPEN && buf_len(&c->out) + bytes.n >= SEND_NOW)
         seal_bulk(c, &bytes);
-    else if (c->state == OPEN && bytes.n >= SEND_NOW && bytes.n <= BULK_BYTES && !buf_len(&c->out) && !c->out.failed)
+    else if (c->state == OPEN && bytes.n >= SEND_NOW && bytes.n <= BULK_BYTES && !buf_len(&c->out))
         send_bulk(c, &bytes);
     buf_append_str(&c->out, bytes);
-    if (c->out.failed)
-        return -E_TOO_LARGE;
+    if (c->out.failed) { /* later bytes would follow a gap */
+        c->write_error = -E_TOO_LARGE;
+        return fail_write(c, c->write_error);
+    }
     if (c->state == OPEN && buf_len(&c->out) < SEND_NOW) {
         loop_defer(c->loop, &c->send);
     } else if (c->state == OPEN) {
         int rc = flush(c);
-        if (rc < 0) {
-            /* Told from the loop: the caller is in the middle of something. */
-            c->peer_ended = true;
-            set_deadline(c, 0);
-            return rc;
-        }
+        if (rc < 0)
+            return fail_write(c, rc);
     }
     c->high |= pending(c) > CONN_LOW;
     if (c->high && pending(c) < CONN_LOW && c->state == OPEN) /* no POLL_OUT may follow */

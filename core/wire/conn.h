@@ -58,7 +58,8 @@ void conn_free(struct conn *c); /* closes at once; accepts NULL */
  * already. `opened` follows. */
 int conn_accept_tls(struct conn *c, struct tls_context *tls, struct str hello) MUST_CHECK;
 void conn_set_handlers(struct conn *c, const struct conn_handlers *handlers, void *ctx);
-/* Queues bytes. -E_TOO_LARGE past CONN_OUTPUT_MAX (the caller ignored back-pressure), -E_CLOSED. */
+/* Queues bytes. -E_TOO_LARGE without memory, or past CONN_OUTPUT_MAX (the caller ignored
+ * back-pressure): the connection then closes. -E_CLOSED. */
 int conn_write(struct conn *c, struct str bytes) MUST_CHECK;
 size_t conn_unsent(const struct conn *c);     /* 0 once it has ended */
 void conn_pause(struct conn *c, bool paused); /* stops reading: the peer feels it */
