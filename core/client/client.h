@@ -81,7 +81,8 @@ void client_cancel(struct client *c, struct client_call *call);
 int client_send_json(struct client *c, const char *method, const char *path, const char *content_type,
                      const struct json *body, client_reply_fn *done, void *ctx) MUST_CHECK;
 
-/* "/api/v1/namespaces/NS/pods/NAME/status": group NULL or "" for core; ns, name, sub may be NULL. */
+/* "/api/v1/namespaces/NS/pods/NAME/status": group NULL or "" for core; ns, name, sub may be NULL.
+ * What would end the path is percent-encoded in the name. */
 char *client_path(struct arena *a, const char *group, const char *version, const char *ns,
                   const char *resource, const char *name, const char *subresource) MUST_CHECK;
 

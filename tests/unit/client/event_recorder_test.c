@@ -166,6 +166,16 @@ static void a_long_name_is_cut_to_a_valid_one(void **state)
     expect("POST", "ab.3b9ad", 201);
 }
 
+static void a_name_is_escaped_in_the_path(void **state)
+{
+    (void)state;
+    record("a b?c", "Warning", "BackOff", "again");
+    expect("POST", "\"a b?c.", 201);
+    record("a b?c", "Warning", "BackOff", "again");
+    script_turn(&s, SECOND_MS);
+    assert_non_null(strstr(expect("PATCH", "\"count\":2", 200)->path, "/events/a%20b%3Fc."));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -178,6 +188,7 @@ int main(void)
         TEST(the_oldest_are_forgotten),
         TEST(the_namespace_with_the_most_events_loses_them),
         TEST(a_long_name_is_cut_to_a_valid_one),
+        TEST(a_name_is_escaped_in_the_path),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
