@@ -446,7 +446,8 @@ static void drain_tls(struct conn *c)
 static void on_opened(struct conn *c)
 {
     c->state = OPEN;
-    loop_timer_cancel(c->loop, &c->timer);
+    if (!c->write_error) /* else the timer reports that */
+        loop_timer_cancel(c->loop, &c->timer);
     if (c->handlers->opened)
         c->handlers->opened(c->ctx);
 }
@@ -586,7 +587,7 @@ static void on_timer(void *ctx)
     else if (c->state == FINISHING)
         end(c, 0, "");
     else if (c->peer_ended)
-        end(c, -E_CLOSED, NULL);
+        end(c, c->write_error == -E_TOO_LARGE ? -E_TOO_LARGE : -E_CLOSED, NULL);
     else if (c->progress.kinds & CONN_RECEIVING)
         end(c, -E_TIMEOUT, "timed out waiting for data from the peer");
     else

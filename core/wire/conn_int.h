@@ -29,7 +29,7 @@ struct conn {
     bool keep_input, backpressure_wanted, backpressure_allowed;
     void (*on_input_ended)(void *ctx);
     bool input_ended, output_ended; /* of a half-close */
-    int write_error;                /* with keep_input: reported when the input has ended */
+    int write_error;                /* no write may follow it; reported when the connection ends */
     int64_t written;                /* bytes that the socket has taken */
     struct {
         int limit_ms;

@@ -1,8 +1,8 @@
 /*
  * Opening a store whose files an enemy wrote. The first byte chooses: 0 a raw log file, 1 the
  * payload of a frame with good checksums, 2 a raw snapshot, 3 the payload of a good snapshot
- * block, 4 a raw hard file. It may refuse; a store that opens as its own only voter must take a
- * command and open again.
+ * block, 4 a raw hard file. It may refuse; a store that opens must open again, and take a command
+ * if it is its own only voter.
  */
 #include <stdlib.h>
 
@@ -139,13 +139,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     plant(disk, data[0] % 5, data + 1, size - 1);
     if (node_open(&node, sim_disk_port(disk)) < 0) {
         require(node.err.text[0] != 0);
-    } else if (is_only_voter(node.store, id)) {
+    } else {
         int64_t revision = store_revision(node.store);
-        int rc = node_put(&node, "fuzz", "value");
-        require(rc == 0 && store_revision(node.store) == revision + 1);
+        if (is_only_voter(node.store, id))
+            require(node_put(&node, "fuzz", "value") == 0 && store_revision(node.store) == ++revision);
         node_close(&node);
         require(node_open(&node, sim_disk_port(disk)) == 0);
-        require(store_revision(node.store) == revision + 1);
+        require(store_revision(node.store) == revision);
     }
     node_done(&node);
     sim_disk_free(disk);
