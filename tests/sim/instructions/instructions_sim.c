@@ -17,7 +17,7 @@
 #define WATCHED     "/api/v1/namespaces/kube-public/configmaps"
 
 enum { NODE = 0, CLIENTS = 32, OBJECTS = 300, DATA_BYTES = 1000, WATCHERS = 30, PATIENCE_S = 60 };
-enum { SAMPLES = 3 }; /* periodic work falls into some of them */
+enum { SAMPLES = 9 }; /* about one in five takes a tenth more */
 
 struct operation {
     const char *name;
