@@ -10,6 +10,7 @@
 #include "client/user_object.h"
 #include "codec/json.h"
 #include "loop/activity.h"
+#include "wire/url.h"
 
 /* A call made by client_do. It is handed out as a struct client_call, which only client_cancel
  * of this file ever looks into. */
@@ -175,34 +176,21 @@ int client_send_json(struct client *c, const char *method, const char *path,
     return client_do(c, &r, done, ctx, NULL);
 }
 
-static bool needs_escape(unsigned char c)
-{
-    return c <= ' ' || c >= 0x7f || c == '?' || c == '#';
-}
-
-/* The names of some kinds can have any character but / and %. */
-static struct str escape_name(struct arena *a, struct str name)
-{
-    size_t count = 0, n = 0;
-    for (size_t i = 0; i < name.n; i++)
-        count += needs_escape(name.p[i]);
-    char *escaped = count ? arena_alloc(a, name.n + 2 * count + 1) : NULL;
-    for (size_t i = 0; escaped && i < name.n; i++)
-        if (needs_escape(name.p[i]))
-            n += (size_t)snprintf(escaped + n, 4, "%%%02X", (unsigned char)name.p[i]);
-        else
-            escaped[n++] = name.p[i];
-    return escaped ? str_make(escaped, n) : name;
-}
-
 char *client_path(struct arena *a, const char *group, const char *version, const char *ns,
                   const char *resource, const char *name, const char *subresource)
 {
     bool core = !group || !group[0];
     bool in_ns = ns && ns[0];
+    struct buf encoded CLEANUP_BUF;
+    buf_init(&encoded, LIMIT_REQUEST_ARENA);
+    url_encode(&encoded, str_of(name));
+    if (encoded.failed) {
+        a->failed = true;
+        return NULL;
+    }
     const struct str parts[] = {core ? STR("/api") : STR("/apis/"), str_of(group), STR("/"), str_of(version),
                                 in_ns ? STR("/namespaces/") : STR(""), str_of(ns), STR("/"), str_of(resource),
-                                name ? STR("/") : STR(""), escape_name(a, str_of(name)), subresource ? STR("/") : STR(""),
+                                name ? STR("/") : STR(""), buf_str(&encoded), subresource ? STR("/") : STR(""),
                                 str_of(subresource)};
     return (char *)arena_join(a, parts, sizeof parts / sizeof parts[0]).p;
 }

@@ -82,7 +82,7 @@ int client_send_json(struct client *c, const char *method, const char *path, con
                      const struct json *body, client_reply_fn *done, void *ctx) MUST_CHECK;
 
 /* "/api/v1/namespaces/NS/pods/NAME/status": group NULL or "" for core; ns, name, sub may be NULL.
- * What would end the path is percent-encoded in the name. */
+ * Percent-encodes the name, which in some kinds can have almost any character. */
 char *client_path(struct arena *a, const char *group, const char *version, const char *ns,
                   const char *resource, const char *name, const char *subresource) MUST_CHECK;
 

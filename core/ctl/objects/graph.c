@@ -349,31 +349,23 @@ struct graph_resource *graph_find(const struct graph *g, const struct json *refe
     return NULL;
 }
 
-/* Names of RBAC objects, and those in owner references, may contain any character. */
-static const char *encoded(struct arena *a, const char *text)
-{
-    struct buf out CLEANUP_BUF;
-    buf_init(&out, LIMIT_REQUEST_ARENA);
-    url_encode(&out, str_of(text));
-    const char *copy = arena_strdup(a, buf_cstr(&out));
-    a->failed |= out.failed;
-    return copy;
-}
-
 char *graph_path(struct arena *a, const struct graph_resource *r, const char *ns, const char *name)
 {
-    char *path = client_path(a, r->type.group, r->type.version, ns, r->type.plural,
-                             name ? encoded(a, name) : NULL, NULL);
-    return a->failed ? NULL : path;
+    return client_path(a, r->type.group, r->type.version, ns, r->type.plural, name, NULL);
 }
 
 char *graph_list_path(struct arena *a, const struct graph_resource *r, const char *ns, int limit,
                       const char *token)
 {
-    const char *path = graph_path(a, r, ns, NULL), *next = encoded(a, token);
+    const char *path = graph_path(a, r, ns, NULL);
+    struct buf next CLEANUP_BUF;
+    buf_init(&next, LIMIT_REQUEST_ARENA);
+    url_encode(&next, str_of(token));
+    a->failed |= next.failed;
     if (a->failed)
         return NULL;
-    return arena_printf(a, "%s?limit=%d%s%s", path, limit, next[0] ? "&continue=" : "", next);
+    return arena_printf(a, "%s?limit=%d%s" STR_FMT, path, limit, buf_len(&next) ? "&continue=" : "",
+                        STR_ARG(buf_str(&next)));
 }
 
 const struct cache *graph_seen(const struct graph_resource *r)

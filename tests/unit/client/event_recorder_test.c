@@ -169,11 +169,11 @@ static void a_long_name_is_cut_to_a_valid_one(void **state)
 static void a_name_is_escaped_in_the_path(void **state)
 {
     (void)state;
-    record("a b?c", "Warning", "BackOff", "again");
-    expect("POST", "\"a b?c.", 201);
-    record("a b?c", "Warning", "BackOff", "again");
+    record("a b?c%41", "Warning", "BackOff", "again");
+    expect("POST", "\"a b?c%41.", 201);
+    record("a b?c%41", "Warning", "BackOff", "again");
     script_turn(&s, SECOND_MS);
-    assert_non_null(strstr(expect("PATCH", "\"count\":2", 200)->path, "/events/a%20b%3Fc."));
+    assert_non_null(strstr(expect("PATCH", "\"count\":2", 200)->path, "/events/a%20b%3Fc%2541."));
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
