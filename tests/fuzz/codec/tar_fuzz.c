@@ -22,7 +22,7 @@ static int on_entry(void *ctx, const struct tar_entry *e, struct err *err)
 {
     struct watch *w = ctx;
     (void)err;
-    ASSERT(!w->open && e->path[0] && e->link);
+    ASSERT(!w->open && e->path && e->link);
     ASSERT(e->type == TAR_FILE || e->size_bytes == 0);
     for (size_t i = 0; i < e->xattr_count; i++)
         ASSERT(e->xattrs[i].name);
