@@ -38,6 +38,7 @@ SKIPPED: dict[str, dict[str, str]] = {
          "a_child_that_hangs_keeps_its_place_until_it_is_gone", "a_restarted_caller_gets_no_response_to_an_earlier_request"),
         "it executes itself, and qemu-user does not follow execve"),
     "main/restart": {"*": "it executes itself, and qemu-user does not follow execve"},
+    "main/stuck": {"*": "it executes itself, and qemu-user does not follow execve"},
     "sched/work": {"*": COUNTED},
 }
 
