@@ -49,7 +49,7 @@ enum plan_tolerate {
 };
 
 /* seen: the cache in which the write will show, or NULL. Paths are copied; bodies are encoded at
- * once. A failure to add is remembered and fails the reconcile. */
+ * once. A failure to add, or a NULL path, is remembered and fails the reconcile. */
 void plan_create(struct plan *p, const char *path, const struct json *body, const struct cache *seen,
                  unsigned tolerate);
 void plan_update(struct plan *p, const char *path, const struct json *body, const struct cache *seen);

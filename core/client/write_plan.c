@@ -18,7 +18,7 @@ static struct plan_write *make(struct plan *p, const char *method, const char *p
     buf_init(&text, LIMIT_BODY_BYTES);
     if (body)
         json_write(&text, body);
-    char *copy = w ? arena_strdup(p->arena, path) : NULL;
+    char *copy = w && path ? arena_strdup(p->arena, path) : NULL;
     struct str encoded = arena_str(p->arena, buf_str(&text));
     if (!copy || !encoded.p || text.failed) {
         p->failed = true;
