@@ -358,14 +358,15 @@ char *graph_list_path(struct arena *a, const struct graph_resource *r, const cha
                       const char *token)
 {
     const char *path = graph_path(a, r, ns, NULL);
-    struct buf next CLEANUP_BUF;
-    buf_init(&next, LIMIT_REQUEST_ARENA);
-    url_encode(&next, str_of(token));
-    a->failed |= next.failed;
-    if (a->failed)
+    if (!path)
         return NULL;
-    return arena_printf(a, "%s?limit=%d%s" STR_FMT, path, limit, buf_len(&next) ? "&continue=" : "",
-                        STR_ARG(buf_str(&next)));
+    struct buf target CLEANUP_BUF;
+    buf_init(&target, LIMIT_REQUEST_ARENA);
+    buf_printf(&target, "%s?limit=%d", path, limit);
+    if (*token)
+        url_query_append(&target, "continue", str_of(token));
+    a->failed |= target.failed;
+    return a->failed ? NULL : (char *)arena_str(a, buf_str(&target)).p;
 }
 
 const struct cache *graph_seen(const struct graph_resource *r)
