@@ -297,6 +297,17 @@ static void the_last_word_about_a_name_counts(void **state)
     assert_int_equal(stat_of(p, "f").st_mode, S_IFDIR | 0711);
 }
 
+static void an_empty_name_is_the_root_which_stays_a_directory(void **state)
+{
+    struct place *p = *state;
+    add(p, (struct tar_make){.name = "", .type = '5', .mode = 0751});
+    add(p, (struct tar_make){.name = "", .data = "file", .mode = 0600});
+    add(p, (struct tar_make){.name = "next", .data = "x"});
+    unpacks(p);
+    assert_int_equal(stat_of(p, ".").st_mode, S_IFDIR | 0751);
+    assert_int_equal(stat_of(p, "next").st_size, 1);
+}
+
 static void a_file_as_directory_is_refused(void **state)
 {
     struct place *p = *state;
@@ -387,6 +398,7 @@ int main(void)
         T(a_hard_link_to_a_symlink_links_the_symlink),
         NEEDING(NEED_MKNOD, T(a_device_is_made_as_the_layer_says)),
         T(the_last_word_about_a_name_counts),
+        T(an_empty_name_is_the_root_which_stays_a_directory),
         T(a_file_as_directory_is_refused),
         T(what_unpacks_to_too_much_is_refused),
         T(the_bytes_of_a_layer_are_bounded),
