@@ -7,6 +7,7 @@
  */
 #include "base/assert.h"
 #include "base/mem.h"
+#include "store/format.h"
 #include "store/order.h"
 #include "store/replace.h"
 #include "store/store_int.h"
@@ -197,6 +198,7 @@ void store_replace(struct store *s, struct tree_node *root, const struct snapfil
     history_init(&s->history, &s->o, meta->revision);
     s->hash_at = 0;
     s->hash_from = meta->index;
+    s->format_changed = false;
     store_count(s);
 }
 
@@ -209,8 +211,10 @@ static void publish(struct store *s, struct tree_node *root)
     history_publish(&s->history);
     for (uint64_t i = from; i < to; i++) {
         const struct store_event *e = history_at(&s->history, i);
-        if (e->value)
+        if (e->value) {
             count(s, e->value, true);
+            s->format_changed |= str_is(store_value_key(e->value), STORE_FORMAT_KEY);
+        }
         if (e->previous)
             count(s, e->previous, false);
         shares_count(s, e->previous, e->value);

@@ -1,5 +1,6 @@
 /* The cluster's stored format number, kept in the store under a key that the API does not serve.
- * See port/stored_format.h. */
+ * See port/stored_format.h. Each replica takes a snapshot when it changes, because a release checks
+ * it at startup, when a member of a cluster has not applied its log yet. */
 #ifndef STORE_FORMAT_H
 #define STORE_FORMAT_H
 

@@ -244,12 +244,14 @@ static void snapshot_begin_if_due(struct store *s)
     uint64_t after = s->o.snapshot_after_bytes;
     if (after < s->value_bytes / 2)
         after = s->value_bytes / 2;
-    if (s->snapshot_root || !s->root || (s->log_written - s->snapshot_from < after && !full_disk_compaction_due(s)))
+    const bool due = s->log_written - s->snapshot_from >= after || s->format_changed || full_disk_compaction_due(s);
+    if (s->snapshot_root || !s->root || !due)
         return;
     struct snapfile_meta meta = {s->worker.hard.log_id, s->applied, s->applied_term, s->revision,
                                  s->members};
     s->snapshot_root = tree_ref(s->root);
     s->snapshot_from = s->log_written;
+    s->format_changed = false;
     worker_snapshot(&s->worker, &meta, s->snapshot_root);
     if (s->o.synchronous)
         replica_flush_soon(s);

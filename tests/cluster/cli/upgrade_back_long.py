@@ -65,11 +65,21 @@ def annotate(h: hosts.Hosts) -> None:
     store(h, "after")
 
 
-def go_back(h: hosts.Hosts) -> None:
-    """the backup brings back 0.3.0, and the other nodes follow"""
+def refuse(h: hosts.Hosts) -> None:
+    """0.3.0 does not start on the data of any member"""
+    for name in h.controls:
+        until(lambda: list(Path(h.host(name).data, "store").glob("snap-" + "?" * 16)))
     for name in h.controls:
         h.stop(name)
     h.install(OLD)
+    for name in h.controls:
+        h.start(name, wait=False)
+        until(lambda: "the store has format 4, and release 0.3.0" in Path(h.host(name).log).read_text())
+        h.stop(name)
+
+
+def go_back(h: hosts.Hosts) -> None:
+    """the backup brings back 0.3.0, and the other nodes follow"""
     first = h.host("node1")
     h.inside("node1", h.binary, "restore", f"{h.dir}/cluster.backup", "--data", first.data, "--config", first.config, "--yes")
     h.start("node1")
@@ -88,4 +98,4 @@ def go_back(h: hosts.Hosts) -> None:
 
 hosts.enter_namespace()
 sys.exit(hosts.run(hosts.Hosts(4, control=3, config="backup: {passphrase: a passphrase of this test}\n"),
-                   [(step.__doc__, step) for step in (upgrade, annotate, go_back)]))
+                   [(step.__doc__, step) for step in (upgrade, annotate, refuse, go_back)]))

@@ -43,8 +43,36 @@ static void an_older_release_refuses_a_raised_format(void **state)
     sim_disk_free(disk);
 }
 
+static uint64_t snapshots_after_a_write(struct sim_node *node)
+{
+    struct store_stats stats;
+    for (int i = 0; i < 20; i++)
+        assert_int_equal(node_put(node, "other", "value"), 0);
+    store_stats(node->store, &stats);
+    return stats.snapshots;
+}
+
+static void a_raised_format_causes_one_snapshot(void **state)
+{
+    struct sim_disk *disk = sim_disk_new(1);
+    struct sim_node node;
+    (void)state;
+    node_init(&node);
+    assert_int_equal(node_open(&node, sim_disk_port(disk)), 0);
+    assert_int_equal(snapshots_after_a_write(&node), 0);
+    raise_to(&node, RELEASE_FORMAT_WRITES);
+    assert_int_equal(snapshots_after_a_write(&node), 1);
+    node_close(&node);
+    assert_int_equal(node_open(&node, sim_disk_port(disk)), 0);
+    assert_int_equal(snapshots_after_a_write(&node), 0);
+    node_close(&node);
+    node_done(&node);
+    sim_disk_free(disk);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(an_older_release_refuses_a_raised_format)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(an_older_release_refuses_a_raised_format),
+                                       cmocka_unit_test(a_raised_format_causes_one_snapshot)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
