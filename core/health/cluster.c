@@ -122,11 +122,14 @@ static void add_node(struct health_cluster *c, const struct json *node, const st
     const int64_t expiry_ms =
         time_text_ms(json_str(json_get(json_path(node, "metadata.annotations"), NODE_EXPIRY)), 0);
     struct health_version version = {.text = arena_str(a, text).p};
+    const bool control_plane = json_get(json_path(node, "metadata.labels"), CONTROL_PLANE_LABEL);
+    if (control_plane)
+        keep(a, c->control_planes, node);
     const char *vip = health_virtual_ip(machine);
-    if (vip && json_get(json_path(node, "metadata.labels"), CONTROL_PLANE_LABEL))
+    if (vip && control_plane)
         json_set_cstr(a, c->virtual_ips, name_of(node), vip);
     const struct json *passphrase = find_setting(machine, "backup.passphrase");
-    if (passphrase && json_get(json_path(node, "metadata.labels"), CONTROL_PLANE_LABEL))
+    if (passphrase && control_plane)
         json_set_bool(a, c->backup_passphrases, name_of(node),
                       !str_is(json_path_str(passphrase, "source"), "default"));
     c->nodes++;
@@ -239,6 +242,7 @@ void health_cluster_init(struct health_cluster *c, struct arena *a, int64_t now_
                                  .members = json_new(a, JSON_OBJECT),
                                  .virtual_ips = json_new(a, JSON_OBJECT),
                                  .backup_passphrases = json_new(a, JSON_OBJECT),
+                                 .control_planes = json_new(a, JSON_ARRAY),
                                  .upgrades = json_new(a, JSON_OBJECT)};
     health_report_init(&c->report, a, now_ms);
 }
@@ -317,6 +321,17 @@ static void check_releases(struct health_cluster *c)
                       json_path_cstr(u, "status.message"));
 }
 
+/* With an external etcd, there are no members. */
+static void check_membership(struct health_cluster *c)
+{
+    for (const struct json *n = json_first(c->control_planes); n && c->voters; n = n->next)
+        if (!json_get(c->members, name_of(n)))
+            health_report_add(&c->report, about(HEALTH_NODES, n, false, "Not a member", NULL),
+                              "%s has the label of a control plane node, but is not a member: wipe "
+                              "it and add it again with a new keelson.yaml, or delete its Node",
+                              name_of(n));
+}
+
 static void check_virtual_ip(struct health_cluster *c)
 {
     const struct json *holder = json_first(c->members);
@@ -384,6 +399,7 @@ void health_cluster_finish(struct health_cluster *c, int64_t ca_expiry_ms, int64
     if (c->listed[HEALTH_NODES] && !c->nodes)
         health_report_add(r, about(HEALTH_NODES, NULL, true, "No nodes", NULL),
                           "the cluster has no nodes");
+    check_membership(c);
     check_releases(c);
     check_virtual_ip(c);
     check_backup_passphrase(c);

@@ -93,11 +93,34 @@ static void the_excess_is_counted(void **state)
     assert_int_equal(assess(HEALTH_NODES, "{}", 5, 2).omitted, 3);
 }
 
+static const struct json *notes_on_node_b(const char *member)
+{
+    struct health_cluster c;
+    health_cluster_init(&c, &arena, 0);
+    if (member)
+        health_cluster_add(&c, HEALTH_MEMBERS, yaml(member), NULL);
+    health_cluster_add(
+        &c, HEALTH_NODES,
+        yaml("metadata: {name: b, labels: {node-role.kubernetes.io/control-plane: ''}}"), NULL);
+    health_cluster_finish(&c, 0, 0);
+    return c.report.notes;
+}
+
+static void a_control_plane_node_that_is_no_member_is_named(void **state)
+{
+    (void)state;
+    const struct json *notes = notes_on_node_b("{metadata: {name: a}, status: {role: Leader}}");
+    expect_text(json_path_cstr(json_first(notes), "message"), "b has the label of a control plane");
+    assert_null(json_first(notes_on_node_b("{metadata: {name: b}, status: {role: Leader}}")));
+    assert_null(json_first(notes_on_node_b(NULL)));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(findings_begin_at_the_thresholds_of_the_manual),
         cmocka_unit_test(the_excess_is_counted),
+        cmocka_unit_test(a_control_plane_node_that_is_no_member_is_named),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);
 }
