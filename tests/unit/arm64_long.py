@@ -38,7 +38,12 @@ SKIPPED: dict[str, dict[str, str]] = {
          "a_child_that_hangs_keeps_its_place_until_it_is_gone", "a_restarted_caller_gets_no_response_to_an_earlier_request"),
         "it executes itself, and qemu-user does not follow execve"),
     "main/restart": {"*": "it executes itself, and qemu-user does not follow execve"},
-    "main/stuck": {"*": "it executes itself, and qemu-user does not follow execve"},
+    "main/stuck": dict.fromkeys(
+        ("a_loop_that_turns_is_left_alone", "a_stopped_process_is_restarted_after_ticks_and_not_after_a_suspension",
+         "a_blocked_process_is_restarted", "a_runnable_process_is_restarted_only_for_cpu_time_that_it_got", "a_disk_wait_is_named",
+         "a_disk_wait_of_its_thread_is_named", "a_disk_wait_of_its_child_is_named", "a_wait_for_a_child_in_another_session_is_named",
+         "a_blocked_log_is_named", "a_process_in_a_debugger_is_named_until_it_responds", "a_frozen_process_is_named"),
+        "it executes itself, and qemu-user does not follow execve"),
     "sched/work": {"*": COUNTED},
 }
 
