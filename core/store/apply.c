@@ -198,7 +198,6 @@ void store_replace(struct store *s, struct tree_node *root, const struct snapfil
     history_init(&s->history, &s->o, meta->revision);
     s->hash_at = 0;
     s->hash_from = meta->index;
-    s->format_changed = false;
     store_count(s);
 }
 

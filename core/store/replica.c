@@ -12,12 +12,14 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "store/format.h"
 #include "store/reopen.h"
 #include "store/store_int.h"
 
 enum {
     JOB_BYTES = 4 * 1024 * 1024, /* of entries in one frame, unless the first is larger */
     FULL_DISK_JOB_BYTES = 1024 * 1024, /* a frame that does not fit leaves the rest of a segment unused */
+    FORMAT_RETRY_MS = 60 * 1000, /* after a failed snapshot */
     /* Applied entries kept in memory for replicas that lag. */
     KEEP_BYTES = 4 * 1024 * 1024,
     KEEP_ENTRIES = 8192,
@@ -239,19 +241,24 @@ void replica_job_done(struct store *s)
     outbox_flush(s);
 }
 
+static bool format_snapshot_due(const struct store *s)
+{
+    return s->format_changed &&
+           (!s->snapshot_failed_ms || loop_now_ms(s->o.loop) - s->snapshot_failed_ms >= FORMAT_RETRY_MS);
+}
+
 static void snapshot_begin_if_due(struct store *s)
 {
     uint64_t after = s->o.snapshot_after_bytes;
     if (after < s->value_bytes / 2)
         after = s->value_bytes / 2;
-    const bool due = s->log_written - s->snapshot_from >= after || s->format_changed || full_disk_compaction_due(s);
+    const bool due = s->log_written - s->snapshot_from >= after || format_snapshot_due(s) || full_disk_compaction_due(s);
     if (s->snapshot_root || !s->root || !due)
         return;
     struct snapfile_meta meta = {s->worker.hard.log_id, s->applied, s->applied_term, s->revision,
                                  s->members};
     s->snapshot_root = tree_ref(s->root);
     s->snapshot_from = s->log_written;
-    s->format_changed = false;
     worker_snapshot(&s->worker, &meta, s->snapshot_root);
     if (s->o.synchronous)
         replica_flush_soon(s);
@@ -449,6 +456,8 @@ static void report_take(struct store *s, const struct worker_report *r)
     if (r->snapshot_done) {
         s->snapshots += r->snapshot_ok;
         s->snapshot_failed_ms = r->snapshot_ok ? 0 : loop_now_ms(s->o.loop);
+        if (r->snapshot_ok && store_format_of(tree_get(s->snapshot_root, STR(STORE_FORMAT_KEY))) >= store_format(s))
+            s->format_changed = false;
         tree_unref(s->snapshot_root);
         s->snapshot_root = NULL;
         if (s->incoming.writing)

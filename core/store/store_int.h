@@ -130,7 +130,7 @@ struct store {
     uint64_t durable_index, durable_term;
     struct tree_node *snapshot_root; /* being written */
     uint64_t snapshot_from;          /* log_written when the last one began */
-    bool format_changed;             /* since then: see format.h */
+    bool format_changed;             /* and no snapshot has it yet: see format.h */
     int64_t snapshot_failed_ms;      /* 0: the last one did not fail */
     struct worker_room room;
     bool full_told;                           /* the log says that the disk is full */

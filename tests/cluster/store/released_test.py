@@ -115,7 +115,7 @@ def write(c: HostNode) -> None:
     configure(c, tpm=True)
     c.start()
     c.k("create", "secret", "generic", MARKS[0], "--from-literal=word=" + MARKS[0])
-    # A restored store begins with a snapshot; otherwise that takes 16 MiB of log.
+    # A restored store has its objects in a snapshot; otherwise that takes 16 MiB of log.
     Path(c.data, "first.backup").write_bytes(fetch(c, "now/content"))
     c.stop()
     host_node.remove_data(c.data + "/node")

@@ -70,10 +70,12 @@ def no_file_holds_a_secret(c):
 
 
 def nor_after_a_kill_and_a_snapshot(c):
-    big = "x" * 900_000
+    def snapshots():
+        return {n for n in os.listdir(os.path.join(c.data, "store")) if n.startswith("snap-")}
+    before, big = snapshots(), "x" * 900_000
     for i in range(22):  # more than the log between two snapshots
         c.api.create(thing("ConfigMap", f"big-{i}", data={"v": big}))
-    cluster.retry(lambda: expect(any(n.startswith("snap-") for n in os.listdir(os.path.join(c.data, "store"))), "a snapshot"))
+    cluster.retry(lambda: expect(snapshots() - before, "a snapshot"))
     expect_unseen(c, "after a snapshot")
     c.kill_all()
     expect_unseen(c, "killed")

@@ -70,9 +70,35 @@ static void a_raised_format_causes_one_snapshot(void **state)
     sim_disk_free(disk);
 }
 
+static void that_snapshot_is_retried(void **state)
+{
+    static char value[2000];
+    struct sim_disk *disk = sim_disk_new(1);
+    struct sim_node node;
+    (void)state;
+    memset(value, 'x', sizeof value - 1);
+    node_init(&node);
+    node.options.snapshot_after_bytes = 1 << 20;
+    node.options.min_free_bytes = 1;
+    assert_int_equal(node_open(&node, sim_disk_port(disk)), 0);
+    for (char key[] = "a"; key[0] <= 'z'; key[0]++)
+        assert_int_equal(node_put(&node, key, value), 0);
+    sim_disk_capacity(disk, sim_disk_used(disk) + 3 * node.options.segment_bytes);
+    raise_to(&node, RELEASE_FORMAT_WRITES);
+    assert_int_equal(snapshots_after_a_write(&node), 0);
+    sim_disk_capacity(disk, 0);
+    assert_int_equal(snapshots_after_a_write(&node), 0);
+    sim_clock.passed_ns += 60 * 1000000000LL;
+    assert_int_equal(snapshots_after_a_write(&node), 1);
+    node_close(&node);
+    node_done(&node);
+    sim_disk_free(disk);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(an_older_release_refuses_a_raised_format),
-                                       cmocka_unit_test(a_raised_format_causes_one_snapshot)};
+                                       cmocka_unit_test(a_raised_format_causes_one_snapshot),
+                                       cmocka_unit_test(that_snapshot_is_retried)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
