@@ -328,7 +328,8 @@ static void check_membership(struct health_cluster *c)
         if (!json_get(c->members, name_of(n)))
             health_report_add(&c->report, about(HEALTH_NODES, n, false, "Not a member", NULL),
                               "%s has the label of a control plane node, but is not a member: wipe "
-                              "it and add it again with a new keelson.yaml, or delete its Node",
+                              "it and add it again with a new keelson.yaml, or delete its Node. If "
+                              "it is a worker, remove the label " CONTROL_PLANE_LABEL,
                               name_of(n));
 }
 

@@ -18,7 +18,7 @@ const RULES: [pattern: RegExp, text: string, place?: string][] = [
   [/^Node Configuration/, "See the configurations", "#/object/machine.keelson.dev/NodeConfiguration"],
   [/^Node NotReady/, "See its events", "details"],
   [/^Node (Host feature|Pod network)/, "See its conditions", "details"],
-  [/^Member /, "See the nodes", "#/nodes"],
+  [/^Member |^Node Not a member/, "See the nodes", "#/nodes"],
   [/^NodeConfiguration /, "Edit it", "yaml"],
   [/^KeyRotation /, "See the rotations", "details"],
   [/^ClientCertificate /, "keelson access renew"],
