@@ -6,10 +6,14 @@ import contextlib
 import os
 import statistics
 import subprocess
+import sys
 from pathlib import Path
 from typing import Any
 
 import host
+
+sys.path.insert(0, os.path.join(host.TOP, "tests", "lib"))
+from released_build import build_environment  # noqa: E402
 
 RUNS = int(os.environ.get("RUNS", "15"))
 MAX_CPU_RATIO = 1.05
@@ -22,7 +26,7 @@ def unhardened_build() -> Path:
         return Path(os.environ["UNHARDENED_BUILD"])
     build = Path(host.BUILD, "unhardened")
     subprocess.run(["make", "-s", f"BUILD={build}", f"DEPS={build}/deps", "HARDENING_CFLAGS=-fPIE -fno-strict-aliasing"],
-                   cwd=host.TOP, env={"PATH": os.environ["PATH"]}, stdout=subprocess.DEVNULL, check=True)
+                   cwd=host.TOP, env=build_environment(), stdout=subprocess.DEVNULL, check=True)
     return build
 
 

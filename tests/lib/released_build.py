@@ -2,6 +2,7 @@
 
 import fcntl
 import os
+import re
 from pathlib import Path
 
 import cluster
@@ -12,6 +13,12 @@ RELEASES = {"0.1.0": ("a5e3c93", "RELEASE_BUILD"),
             "0.2.0": ("fffe9a7", "RELEASE_0_2_0_BUILD"),
             "0.3.0": ("c50ffa8", "LAST_RELEASE_BUILD")}
 RELEASE, *_, LAST_RELEASE = RELEASES
+
+
+def build_environment() -> dict[str, str]:
+    """For another build: what its downloads need, without the variables of the make that runs this program."""
+    kept = re.compile(r"PATH|HOME|KEELSON_(SOURCES|SNAPSHOT|\w*MIRROR)|\w+_proxy|npm_config_\w+|NODE_EXTRA_CA_CERTS|SSL_CERT_\w+|CURL_CA_BUNDLE", re.I)
+    return {name: value for name, value in os.environ.items() if kept.fullmatch(name)}
 
 
 def release_build(release: str = RELEASE) -> Path:
@@ -27,7 +34,7 @@ def release_build(release: str = RELEASE) -> Path:
             run("git", "-C", cluster.TOP, "archive", "-o", tree / "source.tar", commit)
             run("tar", "-C", tree, "-xf", tree / "source.tar")
             if os.spawnvpe(os.P_WAIT, "make", ["make", "-s", "-C", str(tree), f"-j{os.cpu_count()}", "image"],
-                           {"PATH": os.environ["PATH"]}):
+                           build_environment()):
                 raise RuntimeError(f"release {release} does not build")
     return tree / "build"
 
