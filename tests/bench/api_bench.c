@@ -27,6 +27,7 @@
 #include <stdlib.h>
 #include <sys/resource.h>
 #include <sys/syscall.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "client/https.h"
@@ -116,18 +117,11 @@ static double quantile_ms(struct bench *b, double q)
 
 static double cpu_of(const char *pid)
 {
-    char path[64], text[1024];
-    unsigned long long user, system;
-    size_t n;
-    struct err err = {0};
-    snprintf(path, sizeof path, "/proc/%d/stat", atoi(pid));
-    if (file_read(FILE_HERE, path, text, sizeof text - 1, &n, &err) < 0)
-        die(path, err.text);
-    text[n] = 0;
-    const char *after = strrchr(text, ')');
-    if (!after || sscanf(after, ") %*c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %llu %llu", &user, &system) != 2)
-        die(path, "not understood");
-    return (double)(user + system) / (double)sysconf(_SC_CLK_TCK);
+    clockid_t clock;
+    struct timespec used;
+    if (clock_getcpuclockid(atoi(pid), &clock) != 0 || clock_gettime(clock, &used) != 0)
+        die(pid, "cannot read the CPU time of the process");
+    return (double)used.tv_sec + (double)used.tv_nsec / 1e9;
 }
 
 static double server_cpu(const struct bench *b)

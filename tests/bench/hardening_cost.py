@@ -15,10 +15,10 @@ import host
 sys.path.insert(0, os.path.join(host.TOP, "tests", "lib"))
 from released_build import build_environment  # noqa: E402
 
-RUNS = int(os.environ.get("RUNS", "15"))
+RUNS = int(os.environ.get("RUNS", "100"))
 MAX_CPU_RATIO = 1.05
 ROUNDS = {"get:64": "get", host.LIST_1000: "list of 1,000 ConfigMaps", "patch:64": "patch", "apply:64": "apply",
-          "maps:3000": "create a ConfigMap", "pods:1500": "create a pod"}
+          "maps:500": "create a ConfigMap", "pods:250": "create a pod"}
 
 
 def unhardened_build() -> Path:
@@ -45,7 +45,7 @@ def rows(table: Any) -> None:
             for run in range(RUNS):
                 for side in run % 2, 1 - run % 2:
                     serial = f"serial:{(1 + number * RUNS + run) * 100000}"
-                    samples[side].append(servers[side].load("seconds:1", serial, name)[name]["server_cpu_us"])
+                    samples[side].append(servers[side].load("seconds:0.1", serial, name)[name]["server_cpu_us"])
             ours, theirs = (statistics.median(side) for side in samples)
             ratios.append(ours / theirs)
             table.beside(what, f"{ours:,.1f} us", f"{theirs:,.1f} us", theirs / ours)
