@@ -1,6 +1,7 @@
 #!/usr/bin/python3
-"""What TLS and cryptography cost, beside 0.1.0 in alternating runs: size, memory, boot, API rates and a
-pull; and the ingress's handshakes beside nginx's. Each row has its limit, and a row beyond it fails the run.
+"""What TLS and cryptography cost, beside 0.1.0 in alternating runs: size, API rates and a pull; and the ingress's
+handshakes beside nginx's. Memory and boot time grow with every feature, so they are compared with the last release.
+Each row has its limit, and a row beyond it fails the run.
 
 RUNS sets the runs of the API, and BOOTS those in QEMU (0: none). Run as a program, this measures the node $KEELSON."""
 
@@ -21,11 +22,12 @@ import pulls
 sys.path.insert(0, os.path.join(host.TOP, "tests", "lib"))
 import host_node  # noqa: E402
 from pc import Pc  # noqa: E402
-from released_build import RELEASE, release_build  # noqa: E402
+from released_build import LAST_RELEASE, RELEASE, last_release_build, release_build  # noqa: E402
 
 RUNS = int(os.environ.get("RUNS", "3"))
-BOOTS = int(os.environ.get("BOOTS", "1"))
+BOOTS = int(os.environ.get("BOOTS", "3"))
 IDLE_SECONDS = 10
+HANDSHAKE_RUNS = 31  # each lasts only a fraction of a second
 MAX_BINARY_MB, MAX_MORE_PSS_MB, MAX_SLOWDOWN, MAX_PULL_SHARE = 13, 4, 0.1, 2 / 3
 API_ROUNDS = {"create:1": "create, 1 connection", "create:64": "create, 64 connections", "get:1": "get, 1 connection",
               "get:64": "get, 64 connections", host.LIST_1000: "list of 1,000 ConfigMaps", "pods:2000": "create a pod",
@@ -75,16 +77,17 @@ def boot_metrics(build: Path) -> Metrics:
 def handshake_rates() -> list[float]:
     """Per CPU second, of Keelson and nginx."""
     load = "a full handshake each"
-    said = subprocess.check_output([os.path.join(host.TOP, "tests", "bench", "ingress.py"), load], text=True)
+    said = subprocess.check_output([os.path.join(host.TOP, "tests", "bench", "ingress.py"), load], text=True,
+                                   env={**os.environ, "RUNS": str(HANDSHAKE_RUNS)})
     names, cells = (next(line for line in said.splitlines() if text in line).split(" | ") for text in ("| Keelson |", load))
     return [float(cells[names.index(name)].split()[0].replace(",", "")) for name in ("Keelson", "nginx")]
 
 
 def rows(table: Any) -> None:
-    builds = Path(host.BUILD).absolute(), release_build()
+    builds, last = (Path(host.BUILD).absolute(), release_build()), last_release_build()
 
-    def both(measure: Callable[[Path], Metrics], runs: int) -> list[Metrics]:
-        pairs = [boot.measure_pair(measure, builds, run) for run in range(runs)]
+    def both(measure: Callable[[Path], Metrics], runs: int, peer: Path = builds[1]) -> list[Metrics]:
+        pairs = [boot.measure_pair(measure, (builds[0], peer), run) for run in range(runs)]
         return [{key: statistics.median(pair[side][key] for pair in pairs) for key in pairs[0][0]} for side in (0, 1)]
 
     def row(what: str, limit: str, within: bool, ours: str, theirs: str, ratio: float) -> None:
@@ -95,15 +98,16 @@ def rows(table: Any) -> None:
     a, b = ((build / "keelson").stat().st_size / 1e6 for build in builds)
     row("binary", f"at most {MAX_BINARY_MB} MB", a <= MAX_BINARY_MB, f"{a:.1f} MB", f"{b:.1f} MB", b / a)
     ours, theirs = both(node_metrics, 1)
-    a, b = ours["pss"], theirs["pss"]
-    row("idle PSS of a node", f"at most {MAX_MORE_PSS_MB} MB more", a - b <= MAX_MORE_PSS_MB, f"{a:.1f} MB", f"{b:.1f} MB", b / a)
+    a, b = ours["pss"], node_metrics(last)["pss"]
+    row(f"idle PSS of a node, beside {LAST_RELEASE}", f"at most {MAX_MORE_PSS_MB} MB more", a - b <= MAX_MORE_PSS_MB,
+        f"{a:.1f} MB", f"{b:.1f} MB", b / a)
     a, b = ours["pull"], theirs["pull"]
     row("pull of 200 MB", "at most two thirds", a <= b * MAX_PULL_SHARE, f"{a:.2f} s, CPU {ours['pull_cpu']:.2f} s",
         f"{b:.2f} s, CPU {theirs['pull_cpu']:.2f} s", b / a)
     tolerance = f"within {MAX_SLOWDOWN:.0%}"
     if BOOTS:
-        a, b = (side["boot"] for side in both(boot_metrics, BOOTS))
-        row("first boot in QEMU, to Ready", tolerance, a <= b * (1 + MAX_SLOWDOWN), f"{a:.1f} s", f"{b:.1f} s", b / a)
+        a, b = (side["boot"] for side in both(boot_metrics, BOOTS, last))
+        row(f"first boot in QEMU, beside {LAST_RELEASE}", tolerance, a <= b * (1 + MAX_SLOWDOWN), f"{a:.1f} s", f"{b:.1f} s", b / a)
     ours, theirs = both(api_metrics, RUNS)
     for name, what in API_ROUNDS.items():
         a, b = ours[f"{name} rate"], theirs[f"{name} rate"]

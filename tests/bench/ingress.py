@@ -19,7 +19,7 @@ from released_build import LAST_RELEASE, last_release_build  # noqa: E402
 
 HOSTS = [f"h{i}.test" for i in range(100)]
 PATHS = ("/api", "/static", "/")
-HOST, BACKEND, ROUNDS, SECONDS = HOSTS[50], 9000, 5, 2
+HOST, BACKEND, ROUNDS, SECONDS = HOSTS[50], 9000, int(os.environ.get("RUNS", "5")), 2
 PORTS = {"Keelson": (80, 443), LAST_RELEASE: (80, 443), "nginx": (8080, 8443), "HAProxy": (9080, 9443)}
 CORES = sorted(os.sched_getaffinity(0))
 CIPHER = "TLS_AES_128_GCM_SHA256"
