@@ -10,6 +10,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "lib"))
 import hosts  # noqa: E402
+import incidents  # noqa: E402
 from pods import same  # noqa: E402
 from released_build import release_build  # noqa: E402
 from waiting import DEADLINE, until  # noqa: E402
@@ -17,6 +18,7 @@ from waiting import DEADLINE, until  # noqa: E402
 OLD, NEW = str(release_build("0.3.0").absolute() / "keelson"), hosts.KEELSON
 WITHOUT_NODE, WORKER = ("node2", "node3"), "node4"
 RAISED = "the stored format is now"
+TOO_NEW = "the store has format 4, and release 0.3.0"
 
 
 def keelson(h: hosts.Hosts, *words: str) -> str:
@@ -72,10 +74,11 @@ def refuse(h: hosts.Hosts) -> None:
     for name in h.controls:
         h.stop(name)
     h.install(OLD)
-    for name in h.controls:
-        h.start(name, wait=False)
-        until(lambda: "the store has format 4, and release 0.3.0" in Path(h.host(name).log).read_text())
-        h.stop(name)
+    with incidents.allowed(f"control ended with status 1: {TOO_NEW}"):
+        for name in h.controls:
+            h.start(name, wait=False)
+            until(lambda: TOO_NEW in Path(h.host(name).log).read_text())
+            h.stop(name)
 
 
 def go_back(h: hosts.Hosts) -> None:
