@@ -12,6 +12,7 @@ import shutil
 import socket
 import ssl
 import statistics
+import struct
 import subprocess
 import sys
 import time
@@ -30,6 +31,7 @@ LOAD_SECONDS = int(os.environ.get("LOAD_SECONDS", "240"))
 SLICES = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
 WRITERS, ROUNDS = 16, 7
 NETLINK_NETFILTER, GROUP_NFTABLES = 12, 1 << 6
+CONNTRACK_DELETE, REQUEST_WITH_ACK = 0x102, 0x5
 
 
 def backends(version: int) -> Backends:
@@ -46,7 +48,16 @@ class Router:
         self.server.sh("ip link set lo up; for n in $(seq 3 202); do echo addr add 10.244.201.$n/24 dev eth0; done | ip -batch -")
         space.sh("sysctl -qw net.ipv4.ip_forward=1")
 
+    def flush_conntrack(self) -> None:
+        """Entries of earlier runs make NAT search for free ports, which would penalize the router that has run more often."""
+        with self.space, socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, NETLINK_NETFILTER) as kernel:
+            kernel.send(struct.pack("=IHHIIBxxx", 20, CONNTRACK_DELETE, REQUEST_WITH_ACK, 0, 0, socket.AF_INET))
+            error = -struct.unpack_from("=i", kernel.recv(4096), 16)[0]
+        if error:
+            raise OSError(error, "cannot flush connection tracking")
+
     def connections(self) -> list[float]:
+        self.flush_conntrack()
         program = os.path.join(cluster.BUILD, "bench", "connect_bench")
         return [float(word) for word in self.client.sh(f"{program} {self.server.path} {FIRST} {self.count}").split()]
 
