@@ -31,6 +31,10 @@ def is_raised(h: hosts.Hosts) -> bool:
     return any(RAISED in Path(h.host(name).log).read_text().rpartition("upgraded\n")[2] for name in h.controls)
 
 
+def snapshots(h: hosts.Hosts, name: str) -> set[Path]:
+    return set(Path(h.host(name).data, "store").glob("snap-" + "?" * 16))
+
+
 def wait_voters(h: hosts.Hosts) -> None:
     until(lambda: sorted(m["status"]["role"] for m in h.api().list("members")), lambda roles: roles == ["Leader", "Voter", "Voter"])
 
@@ -61,16 +65,16 @@ def annotate(h: hosts.Hosts) -> None:
     h.kubectl("node1", "annotate", "member", *WITHOUT_NODE, "machine.keelson.dev/version=v0.4.0")
     command = until(lambda: re.findall(r"run kubectl (annotate .*)", keelson(h, "health")))[0]
     assert not is_raised(h)
+    earlier = {name: snapshots(h, name) for name in h.controls}
     h.kubectl("node1", *command.split())
     until(lambda: is_raised(h))
+    until(lambda: all(snapshots(h, name) - earlier[name] for name in h.controls))
     until(lambda: "not finished" not in keelson(h, "health"))
     store(h, "after")
 
 
 def refuse(h: hosts.Hosts) -> None:
     """0.3.0 does not start on the data of any member"""
-    for name in h.controls:
-        until(lambda: list(Path(h.host(name).data, "store").glob("snap-" + "?" * 16)))
     for name in h.controls:
         h.stop(name)
     h.install(OLD)
