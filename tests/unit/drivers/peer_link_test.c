@@ -250,7 +250,7 @@ static void refused(struct peer_tls_identity *a, struct peer_tls_identity *b, ui
     turn_until(&out.closed, 1);
     turn_until(&in.closed, 1);
     assert_true(!out.opened && !in.opened);
-    if (strcmp(out.why, why) != 0 && strcmp(in.why, why) != 0)
+    if (!str_starts(str_of(out.why), str_of(why)) && !str_starts(str_of(in.why), str_of(why)))
         fail_msg("'%s' and '%s', not '%s'", out.why, in.why, why);
     part(&out);
     peer_tls_identity_unref(a);
@@ -260,7 +260,8 @@ static void refused(struct peer_tls_identity *a, struct peer_tls_identity *b, ui
 static void who_is_not_who_it_should_be_is_refused(void **state)
 {
     (void)state;
-    refused(identity(A, 0, 0), identity(STRANGER, 0, 0), B, "its certificate is for a different replica");
+    refused(identity(A, 0, 0), identity(STRANGER, 0, 0), B,
+            "its certificate is for a different replica; if that node was restored from a backup, wipe this one and add it again");
     refused(identity(STRANGER, 0, 0), identity(B, 0, 0), B, "its certificate is for a different replica");
     refused(identity(A, 0, 0), identity(B, 0, 0), STRANGER, "a different replica is at that address");
     refused(identity(A, 0, 0), identity(B, 1, 0), B, "its certificate is not signed by this cluster's peer CA");
