@@ -110,7 +110,7 @@ int setup_restore_keys(struct setup *s, struct err *err)
     if (rc == 0 && info.has_keys)
         rc = key_bundle_write(r.dir_fd, buf_str(&r.keys), err);
     else if (rc == 0)
-        log_warn("the backup holds no keys: the cluster's CA is that of keelson.yaml or a new one");
+        log_warn("the backup holds no keys: this node keeps its CA, or if it has none, uses that of keelson.yaml or a new one");
     end(&r);
     return rc;
 }
