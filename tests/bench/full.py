@@ -52,13 +52,9 @@ def cost_ms(server: Any, work: Callable[[int], object], count: int) -> float:
     return (cpu_ms(pids) - before) / count
 
 
-def processes(server: Any, role: str) -> list[int]:
-    return [pid for pid in server.pids() if Path(f"/proc/{pid}/cmdline").read_bytes().startswith(f"keelson: {role}".encode())]
-
-
 def sync_cost(server: Any, informers: Informers) -> Results:
     """`front` only encrypts and sends the responses, so its part is a bound for any change to `control`."""
-    front = processes(server, "front")
+    front = server.role_pids("front")
     before = cpu_ms(front)
     total = cost_ms(server, lambda _: informers.relist(), 1)
     return {"CPU to sync the informers": {"ms": total}, "its bound, the CPU of `front` here": {"ms": cpu_ms(front) - before if front else total}}
@@ -83,7 +79,7 @@ def probe(address: tuple[str, str], loop: list[int], pipe: Any) -> None:
 
 
 def small_gets(server: Any, during: str, work: Callable[[], object]) -> Results:
-    loop = processes(server, "control")
+    loop = server.role_pids("control")
     context = multiprocessing.get_context("spawn")
     ours, theirs = context.Pipe()
     context.Process(target=probe, args=((server.kubeconfig, client(server).server), loop, theirs), daemon=True).start()

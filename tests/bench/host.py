@@ -8,6 +8,7 @@ import socket
 import statistics
 import subprocess
 import time
+from pathlib import Path
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 BUILD = os.environ.get("BUILD", os.path.join(TOP, "build"))
@@ -92,6 +93,10 @@ class ControlPlane:
         out = subprocess.run(["ps", "-o", "pid=", "--ppid", str(self.process.pid)], capture_output=True, text=True)
         return [p.pid for p in self.processes] + [int(p) for p in out.stdout.split()]
 
+    def role_pids(self, role):
+        """Empty for upstream."""
+        return [pid for pid in self.pids() if Path(f"/proc/{pid}/cmdline").read_bytes().startswith(f"keelson: {role}".encode())]
+
     def memory_kb(self):
         """Resident, and resident with shared pages counted once."""
         pids = self.pids()
@@ -104,9 +109,9 @@ class ControlPlane:
         used = (sum(map(ticks, pids)) - before) / os.sysconf("SC_CLK_TCK")
         return 100 * used / (time.monotonic() - began)
 
-    def load(self, *rounds):
-        """Figures of each round; the median of those that are given several times."""
-        pids = ",".join(map(str, self.pids()))
+    def load(self, *rounds, role=None):
+        """Figures of each round; the median of those that are given several times. `role` limits the CPU time to its process."""
+        pids = ",".join(map(str, self.role_pids(role) if role else self.pids()))
         r = subprocess.run([os.path.join(BUILD, "bench", "api_bench"), self.kubeconfig, pids, *rounds],
                            stdout=subprocess.PIPE, text=True, timeout=900, preexec_fn=dies_with_us)
         lines = [line.split("\t") for line in r.stdout.splitlines()]

@@ -1,8 +1,9 @@
 """The write path's targets, beside the last release and upstream in alternating runs.
 
-RUNS (3), ROUND_SECONDS (10), BIND_NODES (5000) and BIND_PODS (20000) set the sizes.
+RUNS (12), ROUND_SECONDS (1), BIND_NODES (5000) and BIND_PODS (20000) set the sizes.
 """
 
+import itertools
 import os
 import statistics
 import sys
@@ -16,8 +17,8 @@ import kube_apiserver
 sys.path.insert(0, os.path.join(host.TOP, "tests", "lib"))
 from released_build import LAST_RELEASE, last_release_build  # noqa: E402
 
-RUNS = int(os.environ.get("RUNS", "3"))
-SECONDS = int(os.environ.get("ROUND_SECONDS", "10"))
+RUNS = int(os.environ.get("RUNS", "12"))
+SECONDS = int(os.environ.get("ROUND_SECONDS", "1"))
 NODES = int(os.environ.get("BIND_NODES", "5000"))
 PODS = int(os.environ.get("BIND_PODS", "20000"))
 BIND = f"bind:{PODS}"
@@ -26,6 +27,8 @@ API_ROWS = [("get:64", "get, 64 connections", 20), (host.LIST_1000, "list of 1,0
             ("create:64", "create a ConfigMap, 64 connections", 13), ("pod:64", "create a pod, 64 connections", 13)]
 # A dry run leaves out the store, the disk and the controllers, so no change to those makes a write faster than it.
 BOUNDS = {"create:64": "create:64/dry", "pod:64": "pod:64/dry"}
+# `front` only handles TLS and HTTP, on one core, so no change to `control` makes a read faster than its CPU time allows.
+READS = "get:64", host.LIST_1000
 WHOLE_UPSTREAM = "upstream's control plane"  # it takes minutes to bind the pods, so it is measured once
 Results = dict[str, dict[str, float]]
 Start = Callable[[], Any]
@@ -39,7 +42,15 @@ def keelson(program: Path) -> Start:
 
 
 def measure_api(server: Any) -> Results:
-    return dict(server.load(f"seconds:{SECONDS}", "maps:1000", *(name for name, _, _ in API_ROWS), *BOUNDS.values()))
+    seconds = f"seconds:{SECONDS}"
+    server.load("maps:1000")
+    found = dict(server.load(seconds, *READS))
+    if server.role_pids("front"):
+        front = server.load(seconds, *READS, role="front")
+        for row in READS:
+            cpu = front[row]["server_cpu_us"]
+            found[f"{row}/front"] = {"rate": 1e6 / cpu, "server_cpu_us": cpu}
+    return {**found, **server.load(seconds, "serial:1000", *BOUNDS, *BOUNDS.values())}
 
 
 def measure_binding(server: Any) -> Results:
@@ -58,11 +69,10 @@ def median_results(found: list[Results]) -> Results:
 
 
 def medians(servers: dict[str, Start], measure: Callable[[Any], Results], runs: int = RUNS) -> dict[str, Results]:
-    """Each run has new servers, and another of them goes first."""
+    """Each run has new servers, in another order, so that none mostly follows the same one."""
     results: dict[str, list[Results]] = {name: [] for name in servers}
-    names = list(servers)
-    for run in range(runs):
-        for name in names[run % len(names):] + names[:run % len(names)]:
+    for order in itertools.islice(itertools.cycle(itertools.permutations(servers)), runs):
+        for name in order:
             if name == WHOLE_UPSTREAM and results[name]:
                 continue
             server = servers[name]()
@@ -99,6 +109,8 @@ def rows(table: Any) -> None:
     found = medians(api, measure_api)
     for row, what, target in API_ROWS:
         compare(table, what, found, row, "kube-apiserver", target)
-        if row in BOUNDS:
+        if row in READS:
+            compare(table, "its bound, the CPU of `front` here", found, row, "kube-apiserver", our_row=f"{row}/front")
+        else:
             compare(table, "its bound, a dry run here", found, row, "kube-apiserver", our_row=BOUNDS[row])
         compare(table, what, found, row, LAST_RELEASE)
