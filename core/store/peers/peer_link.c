@@ -160,8 +160,7 @@ static void got_hello(struct peer_link *l, struct str p)
         return;
     }
     if (strcmp(name, peer_tls_name(l->tls)) != 0) {
-        end(l, -E_UNAUTHORIZED, "its certificate is for a different replica; if that node was restored from a backup, "
-                                "wipe this one and add it again");
+        end(l, -E_UNAUTHORIZED, "its certificate is for a different replica");
         return;
     }
     l->peer = from;

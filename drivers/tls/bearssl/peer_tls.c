@@ -307,7 +307,8 @@ bool peer_tls_open(const struct peer_tls *t)
 static const char *describe(int error)
 {
     switch (error) {
-    case BR_ERR_X509_BAD_SERVER_NAME: return "its certificate is for a different replica";
+    case BR_ERR_X509_BAD_SERVER_NAME:
+        return "its certificate is for a different replica; if that node was restored from a backup, wipe this one and add it again";
     case BR_ERR_X509_EXPIRED: return "its certificate is expired or not yet valid";
     case BR_ERR_X509_NOT_TRUSTED: return "its certificate is not signed by this cluster's peer CA";
     case BR_ERR_NO_CLIENT_AUTH: return "it presents no certificate";

@@ -250,7 +250,7 @@ static void refused(struct peer_tls_identity *a, struct peer_tls_identity *b, ui
     turn_until(&out.closed, 1);
     turn_until(&in.closed, 1);
     assert_true(!out.opened && !in.opened);
-    if (!str_starts(str_of(out.why), str_of(why)) && !str_starts(str_of(in.why), str_of(why)))
+    if (strcmp(out.why, why) != 0 && strcmp(in.why, why) != 0)
         fail_msg("'%s' and '%s', not '%s'", out.why, in.why, why);
     part(&out);
     peer_tls_identity_unref(a);
