@@ -34,6 +34,7 @@
 #include "codec/yaml/yaml.h"
 #include "drivers/loop/epoll.h"
 #include "drivers/net/socket/socket.h"
+#include "drivers/tls/openssl/allocator.h"
 #include "port/crypto.h"
 #include "port/file.h"
 #include "wire/conn.h"
@@ -749,6 +750,7 @@ int main(int argc, char **argv)
     struct bench b = {.worker_count = 256, .round_ms = ROUND_MS};
     if (argc < 4)
         die("usage", "api_bench KUBECONFIG PIDS ROUND...");
+    openssl_set_allocator(); /* with musl's, each record maps and unmaps its buffer */
     arena_init(&a, 1 << 20);
     b.samples = mem_calloc(MAX_SAMPLES, sizeof(int64_t));
     b.workers = mem_calloc(b.worker_count, sizeof *b.workers);
