@@ -11,9 +11,11 @@
 #include "link/imsg_lossy.h"
 #include "port/fd.h"
 
-enum { QUEUE_MAX = 64 * 1024 * 1024, MESSAGES_A_TURN = 64, SMALL_BATCH = 4096 };
-/* After this much the turn ends, so that what the handlers have written leaves before more piles up. */
-enum { BYTES_A_TURN = 96 * 1024 };
+enum { QUEUE_MAX = 64 * 1024 * 1024, SMALL_BATCH = 4096 };
+/* The turn ends with the batch that reaches either, so that what the handlers have written leaves before more
+ * piles up. The disk then commits the first requests of a burst while the next are handled. */
+enum { MESSAGES_A_TURN = 48, BYTES_A_TURN = 96 * 1024 };
+enum { COPIED_BYTES = 8 * 1024 }; /* copying a message of this size costs less than a system call */
 /* From SEND_NOW queued bytes on nothing waits for the end of the turn. */
 enum { BATCH = 0xffff, BATCH_TAG = 1, BATCH_HEADER = 8, SEND_NOW = LIMIT_IMSG_BYTES / 2 };
 
@@ -122,29 +124,32 @@ static void flush(struct role_link *k)
     }
 }
 
-static void deliver(struct role_link *k, struct imsg_in *m)
+/* Returns the number of messages. */
+static size_t deliver(struct role_link *k, struct imsg_in *m)
 {
     struct imsg_cursor at = {0};
     struct str bytes;
+    size_t count = 0;
     uint8_t tag;
     if (m->type != BATCH) {
         k->handlers->message(k->ctx, m);
-        return;
+        return 1;
     }
-    while (!k->freed && !k->dead && imsg_next(m, &at, &tag, &bytes)) {
+    for (; !k->freed && !k->dead && imsg_next(m, &at, &tag, &bytes); count++) {
         struct imsg_in one = {0};
         if (tag != BATCH_TAG || imsg_parse(&one, bytes.p, bytes.n) < 0 || one.type == BATCH) {
             fail(k, -E_SYNTAX);
-            return;
+            break;
         }
         k->handlers->message(k->ctx, &one);
     }
+    return count ? count : 1;
 }
 
 static void receive(struct role_link *k)
 {
-    size_t bytes = 0;
-    for (int i = 0; i < MESSAGES_A_TURN && bytes < BYTES_A_TURN && !k->freed && !k->dead; i++) {
+    size_t count = 0, bytes = 0;
+    while (count < MESSAGES_A_TURN && bytes < BYTES_A_TURN && !k->freed && !k->dead) {
         struct imsg_in m;
         int rc = imsg_recv_lossy(k->fd.fd, k->buffer, LIMIT_IMSG_BYTES, &m);
         if (rc == -E_AGAIN)
@@ -154,7 +159,7 @@ static void receive(struct role_link *k)
             return;
         }
         bytes += m.fields.n;
-        deliver(k, &m);
+        count += deliver(k, &m);
         imsg_close_fds(&m);
     }
 }
@@ -212,9 +217,9 @@ int role_link_new(struct loop *l, int fd, const struct role_link_handlers *handl
 static void enqueue(struct role_link *k, const struct imsg_out *m, struct str tail)
 {
     const size_t size = FIELD_HEAD + m->n + tail.n, after = buf_len(&k->queue) + size;
-    /* A batch that is not small gets its room at once, not by doubling. */
-    const bool grows = after > SMALL_BATCH && after < SEND_NOW;
-    char *to = buf_reserve(&k->queue, grows ? SEND_NOW - buf_len(&k->queue) : size);
+    /* A batch gets its room in two steps, not by doubling. */
+    const size_t room = after <= SMALL_BATCH ? SMALL_BATCH : after < SEND_NOW ? SEND_NOW : after;
+    char *to = buf_reserve(&k->queue, room - buf_len(&k->queue));
     if (!to)
         return;
     to[0] = BATCH_TAG;
@@ -237,14 +242,18 @@ int role_link_send_with_tail(struct role_link *k, const struct imsg_out *m, stru
     if (m->failed)
         return -E_TOO_LARGE;
     bool full = k->fd.events & POLL_OUT;
-    if (!full && (m->fd_count || m->n + tail.n + buf_len(&k->queue) >= SEND_NOW)) {
+    const bool alone = m->fd_count || m->n + tail.n > COPIED_BYTES;
+    if (!full && (m->fd_count || FIELD_HEAD + m->n + tail.n + buf_len(&k->queue) >= SEND_NOW)) {
         int rc = push(k);
-        if (rc == 0)
+        if (rc == 0 && alone)
             rc = imsg_send_with_tail(k->fd.fd, m, tail);
-        if (rc != -E_AGAIN)
-            return rc < 0 ? fail(k, rc) : 0;
-        loop_fd_set(k->loop, &k->fd, POLL_IN | POLL_OUT);
-        full = true;
+        if (rc < 0 && rc != -E_AGAIN)
+            return fail(k, rc);
+        if (rc == 0 && alone)
+            return 0;
+        full = rc < 0;
+        if (full)
+            loop_fd_set(k->loop, &k->fd, POLL_IN | POLL_OUT);
     }
     if (m->fd_count)
         return -E_AGAIN;

@@ -1,0 +1,116 @@
+/* A link delivers messages of all sizes in order, and a burst in several turns of the loop. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/socket.h>
+
+#include <cmocka.h>
+
+#include "base/prng.h"
+#include "drivers/loop/epoll.h"
+#include "link/role_link.h"
+
+enum { TAG = 1, MAX_BYTES = 60 * 1024 };
+
+struct pair {
+    struct loop *loop;
+    struct role_link *from, *to;
+    uint32_t sent, received;
+    size_t sent_bytes, received_bytes;
+};
+
+static void on_message(void *ctx, struct imsg_in *m)
+{
+    struct pair *p = ctx;
+    struct str bytes;
+    assert_int_equal(m->id, p->received++);
+    assert_true(imsg_get(m, TAG, &bytes));
+    assert_true(bytes.p[0] == (char)m->id && bytes.p[bytes.n - 1] == (char)m->id);
+    p->received_bytes += bytes.n;
+}
+
+static void on_closed(void *ctx, int rc)
+{
+    (void)ctx;
+    fail_msg("the link closed: %s", err_text(rc));
+}
+
+static int open_pair(void **state)
+{
+    static const struct role_link_handlers handlers = {on_message, on_closed, NULL};
+    static struct pair p;
+    struct poll poll;
+    int fds[2];
+    p = (struct pair){0};
+    *state = &p;
+    return socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_NONBLOCK, 0, fds) || poll_epoll_open(&poll) ||
+           loop_new(poll, &p.loop) || role_link_new(p.loop, fds[0], &handlers, &p, &p.from) ||
+           role_link_new(p.loop, fds[1], &handlers, &p, &p.to);
+}
+
+static int close_pair(void **state)
+{
+    struct pair *p = *state;
+    role_link_free(p->from);
+    role_link_free(p->to);
+    loop_free(p->loop);
+    return 0;
+}
+
+static void send_bytes(struct pair *p, size_t size)
+{
+    static char bytes[MAX_BYTES], buffer[LIMIT_IMSG_BYTES];
+    struct imsg_out m;
+    imsg_begin(&m, buffer, sizeof buffer, 1, p->sent);
+    imsg_put(&m, TAG, str_make(memset(bytes, (char)p->sent++, size), size));
+    assert_int_equal(role_link_send(p->from, &m), 0);
+    p->sent_bytes += size;
+}
+
+/* Returns the most messages that one turn delivered. */
+static uint32_t deliver_all(struct pair *p)
+{
+    uint32_t most = 0;
+    for (uint32_t turn = 0; p->received < p->sent; turn++) {
+        const uint32_t before = p->received;
+        assert_true(turn < p->sent);
+        assert_int_equal(loop_turn(p->loop, 0), 0);
+        most = p->received - before > most ? p->received - before : most;
+    }
+    assert_int_equal(p->received_bytes, p->sent_bytes);
+    assert_int_equal(role_link_queued(p->from), 0);
+    return most;
+}
+
+static void messages_keep_their_order_while_the_socket_fills(void **state)
+{
+    struct pair *p = *state;
+    struct prng r;
+    prng_init(&r, 1);
+    for (int i = 0; i < 3000; i++) {
+        send_bytes(p, 1 + prng_next(&r) % (prng_next(&r) % 8 ? 2000 : MAX_BYTES));
+        if (prng_next(&r) % 40 == 0)
+            assert_int_equal(loop_turn(p->loop, 0), 0);
+    }
+    deliver_all(p);
+}
+
+static void a_burst_is_delivered_in_several_turns(void **state)
+{
+    struct pair *p = *state;
+    for (int i = 0; i < 192; i++)
+        send_bytes(p, 450);
+    assert_in_range(deliver_all(p), 1, 96);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(messages_keep_their_order_while_the_socket_fills, open_pair,
+                                        close_pair),
+        cmocka_unit_test_setup_teardown(a_burst_is_delivered_in_several_turns, open_pair,
+                                        close_pair),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
