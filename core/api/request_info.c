@@ -17,11 +17,10 @@ struct path_reader {
 /* The next segment, decoded. {NULL, 0} at the end, which a final slash does not move. */
 static struct str take(struct path_reader *r)
 {
-    size_t n = 1;
     if (r->rest.n <= 1)
         return str_make(NULL, 0);
-    while (n < r->rest.n && r->rest.p[n] != '/')
-        n++;
+    const char *slash = memchr(r->rest.p + 1, '/', r->rest.n - 1);
+    const size_t n = slash ? (size_t)(slash - r->rest.p) : r->rest.n;
     struct str segment = url_decode_segment(r->arena, str_make(r->rest.p + 1, n - 1));
     r->rest = str_make(r->rest.p + n, r->rest.n - n);
     r->refused |= !segment.p;
@@ -152,10 +151,13 @@ bool resource_connects(const struct schema_resource *res)
 /* Most requests: /api/v1/namespaces/NS/RESOURCE/NAME, or less. */
 static bool ends_before_subresource(struct str path)
 {
-    size_t slashes = 0;
-    for (size_t i = 0; i < path.n; i++)
-        slashes += path.p[i] == '/';
-    return slashes <= 6 && str_starts(path, STR("/api/v1/namespaces/"));
+    const struct str prefix = STR("/api/v1/namespaces/");
+    if (!str_starts(path, prefix))
+        return false;
+    struct str rest = str_make(path.p + prefix.n, path.n - prefix.n), segment;
+    for (int i = 0; i < 3; i++)
+        str_split(&rest, '/', &segment);
+    return !rest.p;
 }
 
 bool api_target_connects(struct str target)

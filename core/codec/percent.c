@@ -15,7 +15,12 @@ int percent_decode(struct arena *a, struct str s, bool plus, struct str *ret)
     size_t n = 0;
     if (!out)
         return -E_NOMEM;
-    for (size_t i = 0; i < s.n; i++) {
+    if (s.n && !plus) {
+        const char *escape = memchr(s.p, '%', s.n);
+        n = escape ? (size_t)(escape - s.p) : s.n;
+        memcpy(out, s.p, n);
+    }
+    for (size_t i = n; i < s.n; i++) {
         int byte = (unsigned char)s.p[i];
         if (byte == '%') {
             byte = percent_byte(s, i);

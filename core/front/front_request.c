@@ -111,13 +111,9 @@ void front_cancel(struct front_call *c)
 /* Headers that are between the client and us, or that nobody behind us reads. */
 static bool own_header(struct str name)
 {
-    static const char *const own[] = {
-        "host", "connection", "content-length", "transfer-encoding",  "keep-alive",
-        "te",   "trailer",    "expect",         "proxy-authorization"};
-    for (size_t i = 0; i < sizeof own / sizeof own[0]; i++)
-        if (str_is(name, own[i]))
-            return true;
-    return false;
+    return str_is(name, "host") || str_is(name, "connection") || str_is(name, "content-length") ||
+           str_is(name, "transfer-encoding") || str_is(name, "keep-alive") || str_is(name, "te") ||
+           str_is(name, "trailer") || str_is(name, "expect") || str_is(name, "proxy-authorization");
 }
 
 /* It may still request a new one: see take_expired_node in the API's authenticate.c. */
@@ -128,7 +124,7 @@ static bool has_expired_node_cert(struct http_request *r, struct cert_info *cert
 
 static void put_peer(struct imsg_out *m, struct http_request *r, bool has_token, int64_t now_s)
 {
-    struct cert_info cert;
+    NOT_ZEROED struct cert_info cert; /* read only after it was filled */
     struct err err = {0};
     char addr[NET_ADDR_TEXT], print[SHA256_HEX];
     int rc = http_request_peer_cert(r, &cert, &err);
@@ -444,7 +440,9 @@ static struct str data_of(struct front *f, const struct imsg_in *m)
     struct str bytes = STR("");
     if (m->type == FRONT_DATA_AGAIN)
         return str_make(f->last, f->last_size);
-    if (m->type == FRONT_DATA && imsg_get(m, FRONT_TAG_BYTES, &bytes) && bytes.n <= sizeof f->last) {
+    if (m->type == FRONT_DATA)
+        (void)imsg_get(m, FRONT_TAG_BYTES, &bytes);
+    if (m->type == FRONT_DATA_KEPT && imsg_get(m, FRONT_TAG_BYTES, &bytes) && bytes.n <= sizeof f->last) {
         memcpy(f->last, bytes.p, bytes.n);
         f->last_size = bytes.n;
     }
@@ -536,6 +534,7 @@ void front_control_message(struct front *f, struct imsg_in *m)
         on_head(c, m);
         break;
     case FRONT_DATA:
+    case FRONT_DATA_KEPT:
     case FRONT_DATA_AGAIN:
         on_data(c, data);
         break;

@@ -49,6 +49,7 @@ struct front_stream {
     struct holder_name holder;
     struct share_claim body, unread;
     bool told, ended;
+    bool has_length; /* so it is no watch, and no other stream is likely to send the same bytes */
     bool wide; /* its window is FRONT_WIDE_WINDOW_BYTES */
 };
 
@@ -148,6 +149,8 @@ void front_stream_head(struct front_stream *s, int status, const struct http_hea
                        size_t count)
 {
     struct imsg_out m;
+    for (size_t i = 0; i < count; i++)
+        s->has_length |= str_is(headers[i].name, "content-length");
     begin(s, &m, FRONT_HEAD);
     imsg_put_u64(&m, FRONT_TAG_VALUE, (uint64_t)status);
     put_headers(&m, headers, count);
@@ -158,11 +161,12 @@ static void send_data(struct front_stream *s, struct str bytes)
 {
     struct imsg_out m;
     struct front_link *k = s->owner;
-    bool again = str_eq(bytes, str_make(k->last, k->last_size));
-    begin(s, &m, again ? FRONT_DATA_AGAIN : FRONT_DATA);
+    const bool kept = !s->has_length && bytes.n <= sizeof k->last;
+    const bool again = kept && str_eq(bytes, str_make(k->last, k->last_size));
+    begin(s, &m, again ? FRONT_DATA_AGAIN : kept ? FRONT_DATA_KEPT : FRONT_DATA);
     if (!again)
         imsg_put_tail_head(&m, FRONT_TAG_BYTES, bytes.n);
-    if (!again && bytes.n <= sizeof k->last) {
+    if (kept && !again) {
         memcpy(k->last, bytes.p, bytes.n);
         k->last_size = bytes.n;
     }

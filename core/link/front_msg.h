@@ -26,14 +26,15 @@ enum front_msg_type {
     FRONT_ABORT, /* the answer cannot be completed: the connection is closed */
     FRONT_PROXY, /* HOST, VALUE: port, [SERVER_NAME], TARGET, [PREFIX]: fetch the answer there */
     FRONT_GATHER, /* HOST, VALUE, SERVER_NAME of a kubelet that has a part of it; the last: TARGET */
-    /* DATA with the bytes of the link's last DATA of at most FRONT_AGAIN_BYTES, whatever stream that was
-     * for: an event crosses the link once for all its watchers. */
+    /* DATA with the bytes of the link's last DATA_KEPT, whatever stream that was for: an event crosses the
+     * link once for all its watchers. */
     FRONT_DATA_AGAIN,
     /* Of no stream. BYTES: a part of the text of wire/revocation_list.h; VALUE: 1 with the last. */
     FRONT_REVOCATIONS,
     FRONT_HOLDER, /* HOLDER: the request has authenticated as another than its connection's */
     /* front -> control, of no stream. TARGET: a pool that has run short; PROBLEM: the message. */
     FRONT_PRESSURE,
+    FRONT_DATA_KEPT, /* control -> front. DATA of at most FRONT_AGAIN_BYTES, which front keeps for DATA_AGAIN */
 };
 
 enum front_msg_tag {

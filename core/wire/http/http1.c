@@ -490,16 +490,29 @@ int http1_finish(struct http1 *h)
     return e == HPE_OK || e == HPE_PAUSED ? 0 : -E_CLOSED;
 }
 
+/* Whether a byte of the word is below a space. */
+static bool has_control(uint64_t word)
+{
+    const uint64_t ones = 0x0101010101010101;
+    return (word - ones * ' ') & ~word & ones * 0x80;
+}
+
 /* Returns the end of the copy, or NULL. */
 static char *copy_field(char *to, struct str s, char forbidden)
 {
-    static const bool ends_line[256] = {[0] = true, ['\n'] = true, ['\r'] = true};
-    for (size_t i = 0; i < s.n; i++)
-        if (ends_line[(unsigned char)s.p[i]])
+    size_t i = 0;
+    for (uint64_t word; i + sizeof word <= s.n; i += sizeof word) {
+        memcpy(&word, s.p + i, sizeof word);
+        if (has_control(word))
+            break;
+        memcpy(to + i, &word, sizeof word);
+    }
+    for (; i < s.n; i++) {
+        const char c = to[i] = s.p[i];
+        if (c <= '\r' && (c == 0 || c == '\n' || c == '\r'))
             return NULL;
-    if (forbidden && str_find_byte(s, forbidden) >= 0)
-        return NULL;
-    return s.n ? mempcpy(to, s.p, s.n) : to;
+    }
+    return forbidden && str_find_byte(s, forbidden) >= 0 ? NULL : to + s.n;
 }
 
 bool http1_put_header(struct buf *out, struct http_header h)

@@ -424,6 +424,34 @@ static void a_reader_that_sleeps_gets_everything_when_it_wakes(void **state)
     close(fd);
 }
 
+static void an_event_reaches_each_watcher_while_other_responses_pass(void **state)
+{
+    static const struct http_header length = {STR("content-length"), STR("5")};
+    struct front_stream *streams[3];
+    char p[1000];
+    int fds[3];
+    bool closed;
+    (void)state;
+    for (int i = 0; i < 3; i++) {
+        fds[i] = dial(0);
+        fx.waiting = NULL;
+        put(fds[i], "GET /wait HTTP/1.0\r\n\r\n");
+        while (!fx.waiting)
+            turns(1);
+        streams[i] = fx.waiting;
+    }
+    for (int i = 0; i < 3; i++) {
+        front_stream_head(streams[i], 200, &length, i == 1);
+        assert_true(front_stream_body(streams[i], i == 1 ? STR("other") : STR("event")) >= 0);
+        front_stream_end(streams[i]);
+    }
+    for (int i = 0; i < 3; i++) {
+        const size_t n = gather(fds[i], p, sizeof p, NULL, &closed);
+        assert_true(str_ends(str_make(p, n), i == 1 ? STR("\r\n\r\nother") : STR("\r\n\r\nevent")));
+        close(fds[i]);
+    }
+}
+
 static int begin_unread_response(struct str body)
 {
     int fd = dial(64 * 1024);
@@ -654,6 +682,7 @@ int main(void)
         T(a_client_that_leaves_cancels_its_request),
         T(a_reader_that_sleeps_gets_everything_when_it_wakes),
         T(a_few_responses_at_a_time_get_a_wide_window),
+        T(an_event_reaches_each_watcher_while_other_responses_pass),
         T(too_many_unread_responses_cost_the_oldest),
         T(the_largest_holder_of_connections_gives_way),
         T(the_largest_holder_of_proxied_streams_gives_way),

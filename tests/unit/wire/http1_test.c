@@ -279,6 +279,22 @@ static void running_out_of_memory_is_an_error(void **state)
     }
 }
 
+static void no_byte_of_a_written_header_ends_its_line(void **state)
+{
+    (void)state;
+    for (int byte = 0; byte < 256; byte++)
+        for (size_t at = 0; at < 20; at++) {
+            char line[] = "x: \tbcdefghijklmnopqrst\r\n";
+            struct buf out CLEANUP_BUF;
+            buf_init(&out, 100);
+            line[3] = at % 2 ? '\t' : 'a';
+            line[3 + at] = (char)byte;
+            const bool allowed = byte != 0 && byte != '\r' && byte != '\n';
+            assert_int_equal(http1_put_header(&out, (struct http_header){STR("x"), str_make(line + 3, 20)}), allowed);
+            assert_true(str_eq(buf_str(&out), str_make(line, allowed ? sizeof line - 1 : 0)));
+        }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -288,6 +304,7 @@ int main(void)
         cmocka_unit_test(heads_are_bounded),
         cmocka_unit_test(upgrades_stop_right_behind_the_head),
         cmocka_unit_test(answers_end_by_length_chunks_or_close),
+        cmocka_unit_test(no_byte_of_a_written_header_ends_its_line),
         cmocka_unit_test(running_out_of_memory_is_an_error),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
