@@ -241,6 +241,7 @@ static void begin_phase(struct list_state *l, enum phase phase)
 {
     l->phase = phase;
     l->walk.from = l->first_key;
+    l->walk.copies = phase == WRITE && l->walk.request->accept.media != MEDIA_PROTOBUF;
     l->walk.conversion_failed = l->converts ? conversion_failed : NULL;
 }
 
@@ -274,7 +275,10 @@ static void end_chunk(struct api_request *r, struct list_state *l)
 
 static void find_end(struct api_request *r, struct list_state *l)
 {
-    if (l->limit > 0 && !walk_some(&l->walk, count_item) && !l->has_more)
+    const struct walk *w = &l->walk;
+    const bool may_exceed =
+        l->limit > 0 && (l->matched || store_snapshot_count(w->snapshot, w->from, w->to) > (uint64_t)l->limit);
+    if (may_exceed && !walk_some(&l->walk, count_item) && !l->has_more)
         return;
     if (l->has_more)
         end_chunk(r, l);

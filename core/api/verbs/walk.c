@@ -4,6 +4,8 @@
 #include "api/conversion/conversion.h"
 #include "api/verbs/list_items.h"
 
+enum { CACHE_LINE_BYTES = 64, PREFETCHED_BYTES = 2048 };
+
 bool walk_init(struct walk *w, struct api_request *r, const struct selection *selection)
 {
     w->request = r;
@@ -51,6 +53,7 @@ struct pass {
     struct walk *walk;
     bool (*visit)(struct api_request *r, struct store_value *v);
     struct store_value *stopped_at;
+    struct store_value *ahead; /* is being fetched from memory, and is visited next */
     bool selects, unconverted;
 };
 
@@ -76,10 +79,25 @@ static bool each(void *ctx, struct store_value *v)
     return !pass->stopped_at;
 }
 
+/* Visits each object while the next is on its way to the CPU's cache. */
+static bool each_prefetched(void *ctx, struct store_value *v)
+{
+    struct pass *pass = ctx;
+    struct store_value *before = pass->ahead;
+    const size_t size = v->key_size + (v->delta_size ? v->delta_size : v->size);
+    for (size_t at = 0; at < size && at < PREFETCHED_BYTES; at += CACHE_LINE_BYTES)
+        __builtin_prefetch(v->bytes + at, 0, 2);
+    pass->ahead = v;
+    return !before || each(pass, before);
+}
+
 bool walk_some(struct walk *w, bool (*visit)(struct api_request *r, struct store_value *v))
 {
     struct pass pass = {.walk = w, .visit = visit, .selects = selection_any(w->selection)};
-    store_snapshot_range(w->snapshot, w->from, w->to, each, &pass);
+    store_snapshot_range(w->snapshot, w->from, w->to,
+                         w->copies && !pass.selects ? each_prefetched : each, &pass);
+    if (pass.ahead && !pass.stopped_at)
+        each(&pass, pass.ahead);
     if (!pass.stopped_at)
         return !w->request->paced->out.failed;
     const struct str key = store_value_key(pass.stopped_at);
