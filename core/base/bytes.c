@@ -1,13 +1,14 @@
 /*
- * memcpy, memmove, memcmp, memchr and strlen of the shipped program. musl's are short: a string instruction with a slow
- * start, and byte after byte. Keys are compared and small pieces are copied all day here, and that was a
- * seventh of the time of a put. Where another libc is used, its own are. On arm64, musl's memcpy, memchr and strlen stay.
+ * memcpy, memmove, memcmp, memchr, strlen and strcmp of the shipped program. musl's are short: a string instruction with
+ * a slow start, and byte after byte. Keys are compared and small pieces are copied all day here, and that was a
+ * seventh of the time of a put. Where another libc is used, its own are. On arm64, only memmove and memcmp are replaced.
  *
  * Every size above 16 is whole blocks from one end, and one block at the other end that may overlap
  * them; that one is read before anything is written, so that the areas may overlap.
  */
 #undef _FORTIFY_SOURCE /* the checked functions call these */
 #include <features.h>
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
@@ -168,6 +169,24 @@ void *memchr(const void *p, int c, size_t n)
 size_t strlen(const char *s)
 {
     return find(s, 0, SIZE_MAX);
+}
+
+static inline bool has_lane_in_page(const char *p)
+{
+    return (uintptr_t)p % PAGE <= PAGE - sizeof(lane);
+}
+
+int strcmp(const char *a, const char *b)
+{
+    for (; has_lane_in_page(a) && has_lane_in_page(b); a += sizeof(lane), b += sizeof(lane)) {
+        const lane x = (lane) * (const pair *)a, y = (lane) * (const pair *)b;
+        const unsigned ends = (unsigned)__builtin_ia32_pmovmskb128((lane)((x != y) | (x == 0)));
+        if (ends)
+            return (unsigned char)a[__builtin_ctz(ends)] - (unsigned char)b[__builtin_ctz(ends)];
+    }
+    while (*a && *a == *b)
+        a++, b++;
+    return (unsigned char)*a - (unsigned char)*b;
 }
 #endif
 

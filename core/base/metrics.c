@@ -129,6 +129,8 @@ static struct series *series_of(struct metric *m, const struct str *values)
 {
     NOT_ZEROED char key[KEY_BYTES];
     size_t n = 0;
+    if (!m->spec->labels && !list_empty(&m->series))
+        return LIST_FIRST(&m->series, struct series, link);
     key[0] = 0;
     for (size_t i = 0; m->spec->labels && m->spec->labels[i]; i++) {
         if (n + values[i].n + 1 > sizeof key)

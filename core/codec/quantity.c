@@ -21,6 +21,8 @@ static const struct {
     {"Ei", 60, QUANTITY_BINARY_SI},
 };
 
+static const int32_t powers_of_ten[] = {1, 10, 100, 1000, 10000, 100000, 1000000, 10000000, 100000000, 1000000000};
+
 static int fail_syntax(struct err *err)
 {
     return err_set(err, E_SYNTAX,
@@ -58,6 +60,8 @@ static __int128 scale_decimal(__int128 digits, int power)
 {
     bool rest = false;
     power += 9;
+    if (power >= 0 && power <= 9 && digits <= INT64_MAX)
+        return digits * powers_of_ten[power];
     for (; power < 0 && (digits > 0 || rest); power++) {
         rest = rest || digits % 10 != 0;
         digits /= 10;
@@ -71,6 +75,8 @@ static __int128 scale_decimal(__int128 digits, int power)
 
 static __int128 scale_binary(__int128 digits, int decimals, int shift)
 {
+    if (!decimals && digits <= (INT64_MAX >> shift))
+        return (digits << shift) * NANO;
     /* digits / 10^decimals x 2^shift x 10^9: multiply while it fits, then divide rounding up */
     __int128 v = digits;
     int power = 9 - decimals;

@@ -81,16 +81,19 @@ const char *net_addr_format(const struct net_addr *a, bool with_port, char *dst)
 
 static bool parse_ip4(struct str s, uint8_t *ip)
 {
-    struct str part;
-    int n = 0;
-    while (s.p && str_split(&s, '.', &part)) {
-        uint64_t v;
-        if (n == 4 || part.n > 3 || (part.n > 1 && part.p[0] == '0') || str_to_u64(part, &v) < 0 ||
-            v > 255)
+    size_t at = 0;
+    for (int n = 0; n < 4; n++) {
+        if (n && (at == s.n || s.p[at++] != '.'))
             return false;
-        ip[n++] = (uint8_t)v;
+        const size_t from = at;
+        unsigned v = 0;
+        for (; at < s.n && at < from + 3 && s.p[at] >= '0' && s.p[at] <= '9'; at++)
+            v = v * 10 + (unsigned)(s.p[at] - '0');
+        if (at == from || v > 255 || (at > from + 1 && s.p[from] == '0'))
+            return false;
+        ip[n] = (uint8_t)v;
     }
-    return n == 4;
+    return at == s.n;
 }
 
 static int hex_group(struct str s)

@@ -29,8 +29,8 @@ int net_prefix_parse(struct str text, struct net_prefix *ret)
 struct net_addr net_prefix_base(const struct net_prefix *p)
 {
     struct net_addr a = p->addr;
-    for (unsigned i = p->bits; i < width(&a); i++)
-        a.ip[i / 8] &= (uint8_t)~(0x80 >> i % 8);
+    for (unsigned i = p->bits; i < width(&a); i += 8 - i % 8)
+        a.ip[i / 8] &= (uint8_t)(0xff00 >> i % 8);
     return a;
 }
 

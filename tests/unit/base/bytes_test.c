@@ -17,6 +17,8 @@
 #define memcmp own_compare
 #define memchr own_find
 #define strlen own_length
+#define strcmp own_order
+int own_order(const char *a, const char *b);
 void *own_find(const void *p, int c, size_t n);
 size_t own_length(const char *s);
 void *own_copy(void *restrict to, const void *restrict from, size_t n);
@@ -28,10 +30,12 @@ int own_compare(const void *a, const void *b, size_t n);
 #undef memcmp
 #undef memchr
 #undef strlen
+#undef strcmp
 #ifndef __x86_64__
 #define own_copy memcpy
 #define own_find memchr
 #define own_length strlen
+#define own_order strcmp
 #endif
 
 enum { AREA = 5000, ROUNDS = 60 * 1000 };
@@ -101,6 +105,24 @@ static void a_byte_is_found_from_any_start_and_never_past_the_end(void **state)
         }
 }
 
+static void texts_are_ordered_by_the_first_difference_before_their_end(void **state)
+{
+    _Alignas(4096) static char a[2 * 4096], b[2 * 4096];
+    (void)state;
+    for (size_t from = 4096 - 64; from <= 4096; from++)
+        for (size_t at = 0; at < 50; at++) {
+            char *x = memset(a + from, 'k', 64), *y = memset(b + 8, 'k', 64);
+            x[at] = y[at] = 0;
+            x[at + 1] = 'z';
+            assert_int_equal(own_order(x, y), 0);
+            x[at] = (char)0xe4;
+            x[at + 1] = 0;
+            assert_true(own_order(x, y) > 0 && own_order(y, x) < 0);
+            y[at] = 'k';
+            assert_true(own_order(x, y) > 0 && own_order(y, x) < 0);
+        }
+}
+
 static void no_search_reads_into_the_next_page(void **state)
 {
     const size_t size = (size_t)sysconf(_SC_PAGESIZE);
@@ -111,6 +133,8 @@ static void no_search_reads_into_the_next_page(void **state)
     for (size_t n = 1; n < 100; n++) {
         assert_int_equal(own_length(page + size - n), n - 1);
         assert_null(own_find(page + size - n, 'b', n));
+        assert_int_equal(own_order(page + size - n, page + size - n), 0);
+        assert_true(own_order(page + size - n, page) < 0 && own_order(page, page + size - n) > 0);
     }
     munmap(page, 2 * size);
 }
@@ -120,6 +144,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(bytes_move_as_if_one_by_one),
         cmocka_unit_test(copies_are_equal_and_order_is_that_of_the_first_difference),
+        cmocka_unit_test(texts_are_ordered_by_the_first_difference_before_their_end),
         cmocka_unit_test(no_search_reads_into_the_next_page),
         cmocka_unit_test(a_byte_is_found_from_any_start_and_never_past_the_end),
     };
