@@ -3,7 +3,7 @@
  *
  *   RECEIVING --BODY_END--> ANSWERING --end--> (waits for its queue) --sent--> gone
  *
- * A GET begins only after the messages that came with it have been read. One that is cancelled at once
+ * A GET begins only after the rest of its batch has been read. One that is cancelled at once
  * (the rapid reset of HTTP/2) then costs no response, which may be a megabyte.
  *
  * Invariant: only a wide stream has more than FRONT_WINDOW_BYTES on their way, so it does not end before that

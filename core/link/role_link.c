@@ -15,6 +15,7 @@ enum { QUEUE_MAX = 64 * 1024 * 1024, SMALL_BATCH = 4096 };
 /* The turn ends with the batch that reaches either, so that what the handlers have written leaves before more
  * piles up. The disk then commits the first requests of a burst while the next are handled. */
 enum { MESSAGES_A_TURN = 48, BYTES_A_TURN = 96 * 1024 };
+enum { LAST_MESSAGES_MAX = 4096 }; /* more than a socket holds; a peer that only stopped reading could go on */
 enum { COPIED_BYTES = 8 * 1024 }; /* copying a message of this size costs less than a system call */
 /* From SEND_NOW queued bytes on nothing waits for the end of the turn. */
 enum { BATCH = 0xffff, BATCH_TAG = 1, BATCH_HEADER = 8, SEND_NOW = LIMIT_IMSG_BYTES / 2 };
@@ -51,16 +52,6 @@ void role_link_free(struct role_link *k)
     fd_close(fd);
     buf_done(&k->queue);
     if (!k->inside)
-        destroy(k);
-}
-
-static void tell_closed(void *ctx)
-{
-    struct role_link *k = ctx;
-    k->inside = true;
-    k->handlers->closed(k->ctx, k->rc);
-    k->inside = false;
-    if (k->freed)
         destroy(k);
 }
 
@@ -124,6 +115,11 @@ static void flush(struct role_link *k)
     }
 }
 
+static bool is_readable(const struct role_link *k)
+{
+    return !k->freed && (!k->dead || k->rc == -E_CLOSED);
+}
+
 /* Returns the number of messages. */
 static size_t deliver(struct role_link *k, struct imsg_in *m)
 {
@@ -135,7 +131,7 @@ static size_t deliver(struct role_link *k, struct imsg_in *m)
         k->handlers->message(k->ctx, m);
         return 1;
     }
-    for (; !k->freed && !k->dead && imsg_next(m, &at, &tag, &bytes); count++) {
+    for (; is_readable(k) && imsg_next(m, &at, &tag, &bytes); count++) {
         struct imsg_in one = {0};
         if (tag != BATCH_TAG || imsg_parse(&one, bytes.p, bytes.n) < 0 || one.type == BATCH) {
             fail(k, -E_SYNTAX);
@@ -162,6 +158,25 @@ static void receive(struct role_link *k)
         count += deliver(k, &m);
         imsg_close_fds(&m);
     }
+}
+
+/* A send may notice that the peer has gone before its last messages have been read. */
+static void tell_closed(void *ctx)
+{
+    struct role_link *k = ctx;
+    struct imsg_in m;
+    k->inside = true;
+    for (int i = 0; i < LAST_MESSAGES_MAX && is_readable(k); i++) {
+        if (imsg_recv_lossy(k->fd.fd, k->buffer, LIMIT_IMSG_BYTES, &m) < 0)
+            break;
+        deliver(k, &m);
+        imsg_close_fds(&m);
+    }
+    if (!k->freed)
+        k->handlers->closed(k->ctx, k->rc);
+    k->inside = false;
+    if (k->freed)
+        destroy(k);
 }
 
 static void on_send(void *ctx)

@@ -14,7 +14,8 @@ struct role_link;
 struct role_link_handlers {
     /* A message; descriptors that are not taken are closed after. */
     void (*message)(void *ctx, struct imsg_in *m);
-    /* The peer is gone, or it broke the protocol. Free the link here or later. */
+    /* The peer is gone, and all that it sent has been delivered; or it broke the protocol.
+     * Free the link here or later. */
     void (*closed)(void *ctx, int rc);
     void (*drained)(void *ctx); /* the queue is empty again; may be NULL */
 };

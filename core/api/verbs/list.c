@@ -241,7 +241,7 @@ static void begin_phase(struct list_state *l, enum phase phase)
 {
     l->phase = phase;
     l->walk.from = l->first_key;
-    l->walk.copies = phase == WRITE && l->walk.request->accept.media != MEDIA_PROTOBUF;
+    l->walk.prefetches = phase == WRITE && l->walk.request->accept.media != MEDIA_PROTOBUF;
     l->walk.conversion_failed = l->converts ? conversion_failed : NULL;
 }
 

@@ -95,7 +95,7 @@ bool walk_some(struct walk *w, bool (*visit)(struct api_request *r, struct store
 {
     struct pass pass = {.walk = w, .visit = visit, .selects = selection_any(w->selection)};
     store_snapshot_range(w->snapshot, w->from, w->to,
-                         w->copies && !pass.selects ? each_prefetched : each, &pass);
+                         w->prefetches && !pass.selects ? each_prefetched : each, &pass);
     if (pass.ahead && !pass.stopped_at)
         each(&pass, pass.ahead);
     if (!pass.stopped_at)

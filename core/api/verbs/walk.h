@@ -10,7 +10,7 @@ struct walk {
     const struct selection *selection;
     struct store_snapshot *snapshot; /* set and released by the caller */
     struct str prefix, from, to;
-    bool copies; /* `visit` reads the text of each object */
+    bool prefetches; /* the text of each object, unless there is a selector */
     /* Not NULL: objects are converted before they are visited, and this gets the webhook's failure.
      */
     void (*conversion_failed)(struct api_request *r, const char *message);

@@ -18,6 +18,7 @@ struct pair {
     struct role_link *from, *to;
     uint32_t sent, received;
     size_t sent_bytes, received_bytes;
+    bool drained, closed;
 };
 
 static void on_message(void *ctx, struct imsg_in *m)
@@ -32,13 +33,21 @@ static void on_message(void *ctx, struct imsg_in *m)
 
 static void on_closed(void *ctx, int rc)
 {
-    (void)ctx;
-    fail_msg("the link closed: %s", err_text(rc));
+    struct pair *p = ctx;
+    assert_int_equal(rc, -E_CLOSED);
+    assert_null(p->from);
+    p->closed = true;
+}
+
+static void on_drained(void *ctx)
+{
+    struct pair *p = ctx;
+    p->drained = true;
 }
 
 static int open_pair(void **state)
 {
-    static const struct role_link_handlers handlers = {on_message, on_closed, NULL};
+    static const struct role_link_handlers handlers = {on_message, on_closed, on_drained};
     static struct pair p;
     struct poll poll;
     int fds[2];
@@ -66,6 +75,7 @@ static void send_bytes(struct pair *p, size_t size)
     imsg_put(&m, TAG, str_make(memset(bytes, (char)p->sent++, size), size));
     assert_int_equal(role_link_send(p->from, &m), 0);
     p->sent_bytes += size;
+    p->drained &= !role_link_queued(p->from);
 }
 
 /* Returns the most messages that one turn delivered. */
@@ -80,6 +90,7 @@ static uint32_t deliver_all(struct pair *p)
     }
     assert_int_equal(p->received_bytes, p->sent_bytes);
     assert_int_equal(role_link_queued(p->from), 0);
+    assert_true(p->drained);
     return most;
 }
 
@@ -104,6 +115,23 @@ static void a_burst_is_delivered_in_several_turns(void **state)
     assert_in_range(deliver_all(p), 1, 96);
 }
 
+static void the_last_messages_arrive_although_a_send_finds_the_peer_gone(void **state)
+{
+    struct pair *p = *state;
+    struct imsg_out m;
+    char buffer[100];
+    for (int i = 0; i < 3; i++)
+        send_bytes(p, MAX_BYTES / 6 * 4);
+    assert_int_equal(role_link_queued(p->from), 0);
+    role_link_free(p->from);
+    p->from = NULL;
+    imsg_begin(&m, buffer, sizeof buffer, 1, 0);
+    assert_int_equal(role_link_send(p->to, &m), 0);
+    assert_int_equal(loop_turn(p->loop, 0), 0);
+    assert_true(p->closed);
+    assert_int_equal(p->received, 3);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -111,6 +139,8 @@ int main(void)
                                         close_pair),
         cmocka_unit_test_setup_teardown(a_burst_is_delivered_in_several_turns, open_pair,
                                         close_pair),
+        cmocka_unit_test_setup_teardown(
+            the_last_messages_arrive_although_a_send_finds_the_peer_gone, open_pair, close_pair),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
