@@ -118,10 +118,11 @@ static void explain_missing(struct api *api, unsigned here, unsigned all, struct
             put_member(api, &m->at[i], out);
             between = ", ";
         }
-    buf_printf(out, ". Restart them. If one was restored from a backup, wipe this node and add it again instead. "
+    buf_printf(out, ". Restart them. If one was restored from a backup, wipe %s and add it again instead. "
                     "If they run with new addresses that multicast DNS does not reach, list those in "
                     "store.peers of keelson.yaml. Only if they are permanently lost, recover with this node as the only member, "
-                    "losing writes that only they had: kubectl create --raw '/apis/" MACHINE_GROUP "/v1alpha1/members/%s/recover?lost=", api->node_name);
+                    "losing writes that only they had: kubectl create --raw '/apis/" MACHINE_GROUP "/v1alpha1/members/%s/recover?lost=",
+               api->node_name, api->node_name);
     put_others(api, out);
     buf_printf(out, "' -f /dev/null");
 }

@@ -125,7 +125,7 @@ def a_host_refuses_by_name(s: Site) -> None:
 def health_follows_failures(s: Site) -> None:
     s.kill("node3")
     retry(lambda: expect("has lost quorum" in s.keelson("health", 3), "no explanation"))
-    expect("restored from a backup, wipe this node" in s.keelson("health", 3), "no warning against a second cluster")
+    expect("restored from a backup, wipe node1 and" in s.keelson("health", 3), "no warning against a second cluster")
     s.start("node3", wait=False)
     s.keelson("health --wait")
 
