@@ -43,8 +43,12 @@ export SOURCE_DATE_EPOCH := $(or $(SOURCE_DATE_EPOCH),$(shell image/version --ep
 
 # ---- sources: whatever is there ----
 find_c = $(sort $(shell find $(wildcard $(1)) /dev/null -name '*.c' $(2)))
-CORE := $(filter-out core/schema/gen/%,$(call find_c,core))
-FOLDERS := $(sort $(foreach f,$(CORE),$(word 2,$(subst /, ,$(f)))))
+CORE := $(filter-out core/kube/schema/gen/%,$(call find_c,core))
+# folder_of PATH: GROUP/NAME for a path from core/ or tests/unit/, or the first part for a path in no group.
+folder_of = $(or $(strip $(foreach f,$(FOLDERS),$(if $(filter $(f)/%,$(1)),$(f)))),$(firstword $(subst /, ,$(1))))
+FOLDERS := $(sort $(foreach f,$(CORE),$(word 2,$(subst /, ,$(f)))/$(word 3,$(subst /, ,$(f)))))
+# core_archives DIR FOLDERS
+core_archives = $(patsubst %,$(1)/core_%.a,$(notdir $(2)))
 DRIVERS := $(call find_c,drivers,-not -path 'drivers/shim/*')
 TLS_DRIVERS := $(filter-out drivers/tls/bearssl/%,$(filter drivers/tls/%,$(DRIVERS)))
 FD_DRIVERS := $(patsubst %,drivers/file/%.c,fd message_socket device_node)
@@ -55,7 +59,7 @@ UNIT_LIB := $(filter-out $(UNIT),$(call find_c,tests/unit)) # helpers beside the
 WHOLE := $(call find_c,tests/golden tests/fault,-name '*_test.c')
 FUZZ := $(call find_c,tests/fuzz,-name '*_fuzz.c')
 BENCH := $(call find_c,tests/bench,-name '*_bench.c')
-SIM := $(wildcard tests/sim/store/*.c) $(patsubst %,tests/sim/%.c,world/simulation world/streams peer_tls partition) tests/unit/store/sim_disk.c
+SIM := $(wildcard tests/sim/store/*.c) $(patsubst %,tests/sim/%.c,world/simulation world/streams peer_tls partition) tests/unit/controlplane/store/sim_disk.c
 find_scripts = $(sort $(shell find $(wildcard $(1)) /dev/null -type f \
     \( -name '*_$(2)' -o -name '*_$(2).sh' -o -name '*_$(2).py' \)))
 SCRIPTS = $(call find_scripts,$(1:%=tests/%),test)
@@ -151,13 +155,13 @@ $(BUILD)/gen/syscall_names.h: kernel-glue/abi/syscall_names.sh $(LIBRARIES)
 	@$< $(DEPS)/src/uapi/usr/include >$@
 lint $(foreach f,ship asan fuzz,$(DIR_$(f))/obj/kernel-glue/abi/syscall_table.o): $(BUILD)/gen/syscall_names.h
 
-SCHEMA_GEN := $(call find_c,core/schema/gen)
+SCHEMA_GEN := $(call find_c,core/kube/schema/gen)
 ifneq ($(SCHEMA_GEN),)
 SCHEMA_TABLES := $(BUILD)/gen/schema_tables.c
 endif
-$(BUILD)/schema_gen: $(SCHEMA_GEN) $(wildcard core/schema/gen/*.h)
+$(BUILD)/schema_gen: $(SCHEMA_GEN) $(wildcard core/kube/schema/gen/*.h)
 	@echo "  HOSTCC  $@" && gcc -std=gnu17 $(WARN) -O1 -g $(CPPFLAGS) -o $@ $(SCHEMA_GEN)
-$(BUILD)/gen/schema_tables.c: $(BUILD)/schema_gen $(wildcard core/schema/*-api.tsv) core/schema/go-fields.tsv core/schema/descriptions.tsv
+$(BUILD)/gen/schema_tables.c: $(BUILD)/schema_gen $(wildcard core/kube/schema/*-api.tsv) core/kube/schema/go-fields.tsv core/kube/schema/descriptions.tsv
 	@echo "  GEN     $@" && $< $(filter %.tsv,$^) $@
 # With the directories, so that a deleted file counts.
 $(BUILD)/gen/ui_files.c: image/ui image/npm.py $(wildcard core/ui/*.json) $(shell find core/ui/src -not -name '.*')
@@ -176,30 +180,30 @@ $(DIR_$(1))/obj/%.o: %.c $(LIBRARIES) | $(if $(filter asan,$(1)),sanitizer-packa
 $(DIR_$(1))/obj/schema_tables.o $(DIR_$(1))/obj/ui_files.o: $(DIR_$(1))/obj/%.o: $(BUILD)/gen/%.c $(LIBRARIES)
 	@echo "  CC      $$(@:$(BUILD)/%=%)" && mkdir -p $$(@D)
 	@$$(CC_$(1)) $$(CPPFLAGS) $$(CFLAGS) $$(CFLAGS_$(1)) $$(DEPENDENCIES) -c $$< -o $$@
-$(foreach f,$(FOLDERS),$(eval $(call archive,$(1),core_$(f),$(filter core/$(f)/%,$(CORE)),\
-    $(if $(filter front,$(f)),$(DIR_$(1))/obj/ui_files.o) \
-    $(if $(filter schema,$(f)),$(SCHEMA_TABLES:%=$(DIR_$(1))/obj/schema_tables.o)))))
+$(foreach f,$(FOLDERS),$(eval $(call archive,$(1),core_$(notdir $(f)),$(filter core/$(f)/%,$(CORE)),\
+    $(if $(filter controlplane/frontend,$(f)),$(DIR_$(1))/obj/ui_files.o) \
+    $(if $(filter kube/schema,$(f)),$(SCHEMA_TABLES:%=$(DIR_$(1))/obj/schema_tables.o)))))
 $(eval $(call archive,$(1),drivers,$(DRIVERS),$(if $(DRIVERS),$(BUILD)/obj/shim_elf.o)))
 $(eval $(call archive,$(1),glue,$(GLUE)))
-below_$(1) := $(patsubst %,$(DIR_$(1))/core_%.a,$(filter-out main,$(FOLDERS))) \
+below_$(1) := $(call core_archives,$(DIR_$(1)),$(filter-out cmd/main,$(FOLDERS))) \
     $(DIR_$(1))/drivers.a $(DIR_$(1))/glue.a
 endef
 $(foreach f,ship asan fuzz,$(eval $(call flavour,$(f))))
 sanitizer-packages:
 	@image/prerequisites sanitizers
 # Everything spends its time in these.
-$(foreach f,base codec,$(BUILD)/asan/obj/core/$(f)/%.o): CFLAGS_asan += $(if $(COVERAGE),,-O1)
+$(foreach f,base codec,$(BUILD)/asan/obj/core/lib/$(f)/%.o): CFLAGS_asan += $(if $(COVERAGE),,-O1)
 # ASan's checks compile a fifth faster as calls, so they are inline only where tests spend their time.
 ASAN_CALLS := --param=asan-instrumentation-with-call-threshold=0
-HOT := base codec schema cel store raft wire loop client slots
+HOT := lib/base lib/codec lib/raft lib/net lib/loop kube/schema kube/cel kube/client controlplane/store machine/boot_slots
 $(foreach d,$(addprefix core/,$(filter-out $(HOT),$(FOLDERS))) drivers kernel-glue tests/unit tests/fuzz,\
     $(BUILD)/asan/obj/$(d)/%.o): CFLAGS_asan += $(ASAN_CALLS)
 # Optimizing a unit test takes longer than running it.
 $(BUILD)/asan/obj/tests/unit/%.o: CFLAGS_asan += -O0
 # Folders whose steps tests can count (tests/lib/steps.h).
-COUNTED := client ctl sched
+COUNTED := kube/client kube/machine_api controlplane/controllers controlplane/scheduler
 $(foreach f,$(COUNTED),$(BUILD)/asan/obj/core/$(f)/%.o): CFLAGS_asan += -fsanitize-coverage=trace-pc
-$(BUILD)/asan/core_client.a: $(BUILD)/asan/obj/tests/lib/steps.o
+$(BUILD)/asan/core_machine_api.a: $(BUILD)/asan/obj/tests/lib/steps.o
 $(BUILD)/asan/core_base.a: $(BUILD)/asan/obj/tests/lib/asan_globals.o
 # Without its frame, ASan stores one stack trace for all objects.
 $(BUILD)/asan/obj/tests/lib/asan_globals.o: CFLAGS_asan += -fno-sanitize=all -fomit-frame-pointer
@@ -331,16 +335,16 @@ endif
 # A unit test sees only the archives of core that its folder may use, so a broken neighbour does not break it.
 # Cryptography and open descriptors have no fake: all get the real drivers.
 # The folders of WITH_DRIVERS are tested on real files and sockets.
-WITH_DRIVERS := address backup bgp cli config front image ingress install keys logs machine main rescue
-folder_of = $(word 3,$(subst /, ,$(1)))
-drivers_of = $(if $(filter $(WITH_DRIVERS),$(1)),drivers glue,crypto fd $(if $(filter crash ctl sched wire,$(1)),tls))
+WITH_DRIVERS := agent backup bgp cli config frontend image_store ingress install keys logs main node_ip rescue
+tested_by = $(call folder_of,$(1:tests/unit/%=%))
+drivers_of = $(if $(filter $(WITH_DRIVERS),$(1)),drivers glue,crypto fd $(if $(filter quarantine controllers scheduler net,$(1)),tls))
 $(eval $(call archive,asan,tls,$(TLS_DRIVERS)))
 $(eval $(call archive,asan,crypto,$(filter drivers/crypto/%,$(DRIVERS))))
 $(eval $(call archive,asan,fd,$(FD_DRIVERS)))
 $(eval $(call archive,ship,obj/fd,$(FD_DRIVERS)))
-archives_of = $(if $(filter $(call folder_of,$(1)),$(FOLDERS)),\
-    $(patsubst %,$(BUILD)/asan/core_%.a,$(filter $(allowed_$(call folder_of,$(1))),$(FOLDERS))) \
-    $(patsubst %,$(BUILD)/asan/%.a,$(call drivers_of,$(call folder_of,$(1)))),$(below_asan))
+archives_of = $(if $(filter $(call tested_by,$(1)),$(FOLDERS)),\
+    $(call core_archives,$(BUILD)/asan,$(allowed_$(call tested_by,$(1)))) \
+    $(patsubst %,$(BUILD)/asan/%.a,$(call drivers_of,$(notdir $(call tested_by,$(1))))),$(below_asan))
 prog = $(patsubst tests/%.c,$(BUILD)/asan/tests/%,$(1))
 obj = $(patsubst %.c,$(BUILD)/asan/obj/%.o,$(1))
 SEEDED := $(shell grep -o '__wrap_[A-Za-z_]*' tests/lib/seeded_random.c | sed 's/__wrap_/-Wl,--wrap=/')
@@ -349,7 +353,7 @@ define program
 $(call prog,$(1)): $(call obj,$(1) tests/lib/seeded_random.c) $(2)
 	@mkdir -p $$(@D) && $$(call LINK_asan,$$^) $$(SEEDED)
 endef
-$(foreach t,$(UNIT),$(eval $(call program,$(t),$(call obj,$(filter tests/unit/$(call folder_of,$(t))/%,$(UNIT_LIB))) \
+$(foreach t,$(UNIT),$(eval $(call program,$(t),$(call obj,$(filter tests/unit/$(call tested_by,$(t))/%,$(UNIT_LIB))) \
     $(call archives_of,$(t)))))
 ifneq ($(filter $(BUILD)/tests/unit/%,$(MAKECMDGOALS)),)
 include tests/unit/shipped.mk
@@ -357,7 +361,7 @@ endif
 $(foreach t,$(WHOLE),$(eval $(call program,$(t),$(below_asan))))
 $(call prog,tests/fault/network_test.c tests/fault/deaths_test.c): $(call obj,tests/fault/two_nodes.c)
 $(call prog,tests/fault/attach_test.c tests/fault/attach_random_test.c): $(call obj,tests/fault/attach_world.c \
-    $(patsubst %,tests/unit/api/%.c,api_fixture simulated zone_files))
+    $(patsubst %,tests/unit/controlplane/api/%.c,api_fixture simulated zone_files))
 # The same for a guest, whose kernel has every tunnel and IPVS.
 $(BUILD)/deaths_test: $(patsubst %,$(BUILD)/obj/tests/fault/%.o,deaths_test two_nodes) $(below_ship)
 	@$(call LINK_ship,-s $^)
@@ -365,7 +369,7 @@ $(BUILD)/deaths_test: $(patsubst %,$(BUILD)/obj/tests/fault/%.o,deaths_test two_
 hardened-programs: all $(TOOLS) $(BUILD)/planted_errors
 $(BUILD)/planted_errors: $(BUILD)/obj/tests/fault/planted_errors.o $(BUILD)/core_base.a
 	@$(call LINK_ship,$^)
-# Parsers of core/main too; its main.o is never drawn in, since libFuzzer and the replay have their own main.
+# Parsers of core/cmd/main too; its main.o is never drawn in, since libFuzzer and the replay have their own main.
 include tests/fuzz/fixtures.mk
 fakes_of = $(fixtures_$(basename $(notdir $(1))))
 $(foreach t,$(FUZZ),$(eval $(call program,$(t),$(call obj,tests/lib/fuzz_replay.c $(call fakes_of,$(t))) \
@@ -383,7 +387,8 @@ SANITIZED_SIMULATORS := $(call prog,tests/sim/store/store_sim.c tests/sim/exhaus
 CHECK_PROGS := $(SANITIZED_SIMULATORS) $(TEST_PROGS)
 SIMULATORS := $(patsubst %,$(BUILD)/sim/%,store_sim cluster_sim controllers_sim scenarios_sim boot_sim aging_sim world_test exhaustive)
 LINTS := $(wildcard tests/lint/*_lint)
-DIR_PROGS := $(filter $(BUILD)/asan/tests/unit/$(DIR:/=)/%,$(UNIT_PROGS))
+# DIR is a path below tests/unit, whose group may be left out.
+DIR_PROGS := $(filter $(patsubst %,$(BUILD)/asan/tests/unit/%$(DIR:/=)/%,$(sort $(dir $(FOLDERS)))) $(BUILD)/asan/tests/unit/$(DIR:/=)/%,$(UNIT_PROGS))
 unit: $(if $(DIR),$(DIR_PROGS),$(UNIT_PROGS))
 	@$(if $^,,$(error DIR: tests/unit/$(DIR) has no tests)) image/prerequisites test
 	@$(RUN) --isolate -j $(JOBS) $^
@@ -415,7 +420,7 @@ test-system:
 	    $(call after,background-programs) --background -j $(JOBS) -t 3600 $(BACKGROUND_TESTS) $(SYSTEM_PROGS)
 system-tools:
 	@image/prerequisites test-system
-host-programs: asan $(BUILD)/counted/keelson $(BUILD)/faulty/keelson $(call prog,tests/unit/main/images_test.c)
+host-programs: asan $(BUILD)/counted/keelson $(BUILD)/faulty/keelson $(call prog,tests/unit/cmd/main/images_test.c)
 background-programs: hardened-programs $(SYSTEM_PROGS) $(SIMULATORS) $(BUILD)/sim/instructions_sim
 # ONLY: words of which a program's path must contain one.
 only = $(foreach p,$(1),$(if $(strip $(foreach w,$(or $(ONLY),/),$(findstring $(w),$(p)))),$(p)))
@@ -439,7 +444,7 @@ link_simulator = mkdir -p $(@D) && echo '$(CC_ship) $(CPPFLAGS) $(CFLAGS) $(CFLA
     echo '$(call LINK_ship,$^)' >$@.link && $(call LINK_ship,$^)
 $(eval $(call archive,ship,obj/crypto,$(filter drivers/crypto/%,$(DRIVERS))))
 $(eval $(call archive,ship,obj/tls,$(TLS_DRIVERS)))
-SIM_BELOW := $(patsubst %,$(BUILD)/%.a,core_store core_wire core_raft core_loop core_port core_codec core_base obj/crypto obj/fd)
+SIM_BELOW := $(patsubst %,$(BUILD)/%.a,core_store core_net core_raft core_loop core_port core_codec core_base obj/crypto obj/fd)
 $(BUILD)/sim/store_sim: $(SIM:%.c=$(BUILD)/obj/%.o) $(SIM_BELOW)
 	@$(link_simulator)
 check-sim: $(BUILD)/sim/store_sim

@@ -4,8 +4,8 @@
 #   arch_triplet the prefix of its compiler and binutils, and Debian's multiarch directory
 #   arch_efi     UEFI's name in lower case, as in systemd-bootx64.efi
 #   arch_loader  the file in /EFI/BOOT that firmware starts
-#   arch_uki_mib the limit of a kernel image (core/release/manifest.h)
-#   arch_esp_mib the size of the ESP (core/port/disk_layout.h)
+#   arch_uki_mib the limit of a kernel image (core/lib/release/manifest.h)
+#   arch_esp_mib the size of the ESP (core/lib/port/disk_layout.h)
 #   arch_cmdline its part of the kernel's command line
 ARCH=${ARCH:-amd64}
 case $ARCH in

@@ -4,7 +4,7 @@
 uki_sections='bios osrel uname cmdline ucode initrd linux'
 
 # GRUB cannot read a UKI's section table. So the section .bios, which always spans this offset, has a GRUB environment
-# block there, with the command line and the sectors of the kernel and the initrd (core/slots/bios.c).
+# block there, with the command line and the sectors of the kernel and the initrd (core/machine/boot_slots/bios.c).
 uki_bios_at=262144
 
 # uki_describe DIR UKI

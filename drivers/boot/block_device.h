@@ -2,7 +2,7 @@
 #ifndef DRIVERS_BOOT_BLOCK_DEVICE_H
 #define DRIVERS_BOOT_BLOCK_DEVICE_H
 
-#include "codec/gpt.h"
+#include "lib/codec/gpt.h"
 
 enum { BLOCK_PATH = 80 };
 

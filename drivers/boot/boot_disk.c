@@ -8,8 +8,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/log.h"
-#include "base/str_buffer.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/boot/bios_boot.h"
 #include "drivers/boot/device_links.h"
 #include "drivers/boot/disk_layout.h"

@@ -4,15 +4,15 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "base/log.h"
-#include "base/str_buffer.h"
-#include "codec/fault_text.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/fault_text.h"
 #include "drivers/boot/sysfs.h"
 #include "drivers/boot/tool.h"
 #include "kernel-glue/boot/disks.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
-#define STORED_PANICS "/state/journal/boot-*.panic" /* see logs/log_files.h */
+#define STORED_PANICS "/state/journal/boot-*.panic" /* see kube/logs/log_files.h */
 
 enum { ARENA_BYTES = 1 << 20, RECORD_BYTES = 256 << 10, REASON_BYTES = 200 };
 enum { WATCHDOG_CAUSED_RESET = 0x20 }; /* WDIOF_CARDRESET */

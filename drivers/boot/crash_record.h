@@ -5,7 +5,7 @@
 #ifndef DRIVERS_BOOT_CRASH_RECORD_H
 #define DRIVERS_BOOT_CRASH_RECORD_H
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 
 #define CRASH_RECORD_DIR "/sys/fs/pstore"
 

@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/log.h"
+#include "lib/base/log.h"
 
 /* Debian assigns the last two at installation. These are its usual ones. */
 enum { ROOT = 0, DIALOUT = 20, AUDIO = 29, VIDEO = 44, RENDER = 992, KVM = 993 };

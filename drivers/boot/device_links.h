@@ -4,7 +4,7 @@
 #ifndef DRIVERS_BOOT_DEVICE_LINKS_H
 #define DRIVERS_BOOT_DEVICE_LINKS_H
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 /* Makes them match the devices that are there. Where two devices claim a name, the boot disk wins,
  * else the first. by-uuid and by-label need the system image. A remote disk (sysfs.h) is never

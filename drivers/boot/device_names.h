@@ -3,8 +3,8 @@
 #ifndef DRIVERS_BOOT_DEVICE_NAMES_H
 #define DRIVERS_BOOT_DEVICE_NAMES_H
 
-#include "base/arena.h"
-#include "base/str.h"
+#include "lib/base/arena.h"
+#include "lib/base/str.h"
 
 enum { DEVICE_IDS_MAX = 4 };
 

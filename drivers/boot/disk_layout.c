@@ -6,12 +6,12 @@
 #include <sys/file.h>
 #include <unistd.h>
 
-#include "base/log.h"
-#include "base/mem.h"
-#include "codec/backup_partition.h"
+#include "lib/base/log.h"
+#include "lib/base/mem.h"
+#include "lib/codec/backup_partition.h"
 #include "kernel-glue/boot/disks.h"
-#include "port/crypto.h"
-#include "port/file.h"
+#include "lib/port/crypto.h"
+#include "lib/port/file.h"
 
 enum { MIB = 1 << 20 };
 

@@ -6,7 +6,7 @@
  *   KEELSON-BOOT   64 MiB, FAT32    the second kernel image of an A/B upgrade (type XBOOTLDR)
  *
  * A flashed image has the first two. KEELSON-BOOT is at the disk's end. An ESP of 128 MiB
- * or more takes its place. KEELSON-BACKUP (codec/backup_partition.h) lies behind all of them until
+ * or more takes its place. KEELSON-BACKUP (lib/codec/backup_partition.h) lies behind all of them until
  * it is restored; the next boot reclaims its space. Every change survives a power cut and is
  * completed at the next boot.
  */
@@ -14,7 +14,7 @@
 #define DRIVERS_BOOT_DISK_LAYOUT_H
 
 #include "drivers/boot/block_device.h"
-#include "port/disk_layout.h"
+#include "lib/port/disk_layout.h"
 
 /* Symbolic links that disk_layout_prepare creates. */
 #define DEVICE_DISK  "/dev/keelson/disk"

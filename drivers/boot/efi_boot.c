@@ -5,12 +5,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/log.h"
-#include "base/str_buffer.h"
-#include "codec/little_endian.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/little_endian.h"
 #include "drivers/boot/sysfs.h"
 #include "kernel-glue/boot/disks.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 #define VARIABLES "/sys/firmware/efi/efivars"
 #define GLOBAL    "-8be4df61-93ca-11d2-aa0d-00e098032b8c"

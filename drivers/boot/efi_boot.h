@@ -7,7 +7,7 @@
 #ifndef DRIVERS_BOOT_EFI_BOOT_H
 #define DRIVERS_BOOT_EFI_BOOT_H
 
-#include "codec/gpt.h"
+#include "lib/codec/gpt.h"
 
 enum disk_bus {
     DISK_BUS_UNKNOWN,

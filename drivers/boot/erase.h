@@ -2,7 +2,7 @@
 #ifndef DRIVERS_BOOT_ERASE_H
 #define DRIVERS_BOOT_ERASE_H
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 /* Removes all entries but those in `keep`, which ends with NULL, immutable ones too, and flushes
  * the file system. Small files directly in the directory are overwritten first. It can be

@@ -14,9 +14,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/log.h"
-#include "codec/ext4.h"
-#include "codec/little_endian.h"
+#include "lib/base/log.h"
+#include "lib/codec/ext4.h"
+#include "lib/codec/little_endian.h"
 #include "drivers/boot/system_image.h"
 #include "drivers/boot/tool.h"
 #include "kernel-glue/abi/path.h"

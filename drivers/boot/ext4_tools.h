@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 
 /* In lost+found: the output of each repair of a damaged file system. */
 #define EXT4_REPAIR_LOG "e2fsck.log"

@@ -1,13 +1,13 @@
 /* kernel.modules, kernel.blocked_modules and kernel.module_options. See kernel_settings.h. */
 #include <sys/stat.h>
 
-#include "base/log.h"
-#include "base/str_buffer.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/boot/kernel_settings_int.h"
 #include "drivers/boot/modules.h"
 #include "drivers/boot/sysfs.h"
-#include "port/file.h"
-#include "port/kernel_names.h"
+#include "lib/port/file.h"
+#include "lib/port/kernel_names.h"
 
 #define MODPROBE_DIR  "/run/modprobe.d"
 #define MODPROBE_FILE MODPROBE_DIR "/keelson.conf"

@@ -1,7 +1,7 @@
 /* kernel.offloads. See kernel_settings.h. */
 #include <net/if.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/boot/kernel_settings_int.h"
 #include "drivers/boot/sysfs.h"
 #include "kernel-glue/boot/offloads.h"

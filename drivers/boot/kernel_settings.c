@@ -1,7 +1,7 @@
 /* See kernel_settings.h. */
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/boot/kernel_settings_int.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 #define PREVIOUS_FILE "/run/keelson-kernel-previous"
 

@@ -6,7 +6,7 @@
 #ifndef DRIVERS_BOOT_KERNEL_SETTINGS_H
 #define DRIVERS_BOOT_KERNEL_SETTINGS_H
 
-#include "codec/json.h"
+#include "lib/codec/json.h"
 
 /* kernel: validated; NULL for no settings. Applies all that it can, and returns the first failure,
  * whose message starts with the key. */

@@ -1,8 +1,8 @@
 /* kernel.sysctls. See kernel_settings.h. */
-#include "base/log.h"
+#include "lib/base/log.h"
 #include "drivers/boot/kernel_settings_int.h"
-#include "port/file.h"
-#include "port/kernel_names.h"
+#include "lib/port/file.h"
+#include "lib/port/kernel_names.h"
 
 enum { VALUE_BYTES = 4096 };
 

@@ -11,12 +11,12 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
-#include "base/map.h"
-#include "base/str_buffer.h"
+#include "lib/base/map.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/boot/sysfs.h"
 #include "drivers/boot/tool.h"
-#include "port/file.h"
-#include "port/kernel_names.h"
+#include "lib/port/file.h"
+#include "lib/port/kernel_names.h"
 
 #define TRIED_FILE "/run/keelson-modaliases"
 enum { ARENA_BYTES = 32 << 20, TRIED_BYTES = 1 << 20, BATCH = 256, ROUNDS_MAX = 8 };

@@ -5,7 +5,7 @@
 #ifndef DRIVERS_BOOT_MODULES_H
 #define DRIVERS_BOOT_MODULES_H
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 
 #define PCI_CLASS_STORAGE  "0x01"
 #define PCI_CLASS_ETHERNET "0x0200"

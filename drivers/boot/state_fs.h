@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 /*
  * Mounts it, grown to its partition and with a journal that fits its size. On failure it is left

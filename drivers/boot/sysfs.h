@@ -2,8 +2,8 @@
 #ifndef DRIVERS_BOOT_SYSFS_H
 #define DRIVERS_BOOT_SYSFS_H
 
-#include "base/arena.h"
-#include "base/str.h"
+#include "lib/base/arena.h"
+#include "lib/base/str.h"
 
 /* The file's bytes, up to a page; empty if it cannot be read. */
 struct str sysfs_bytes(struct arena *a, const char *dir, const char *name);

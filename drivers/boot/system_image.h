@@ -5,7 +5,7 @@
 #ifndef DRIVERS_BOOT_SYSTEM_IMAGE_H
 #define DRIVERS_BOOT_SYSTEM_IMAGE_H
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 #define SYSTEM_DIR         "/system"
 #define SYSTEM_VERITY_FILE "/lib/system.verity" /* "ROOT-HASH DATA-BLOCKS" */

@@ -1,7 +1,7 @@
 /* See tool.h. */
 #include "drivers/boot/tool.h"
 
-#include "base/log.h"
+#include "lib/base/log.h"
 #include "kernel-glue/abi/subprocess.h"
 
 enum { LOGGED_BYTES = 32 * 1024 };

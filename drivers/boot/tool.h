@@ -2,7 +2,7 @@
 #ifndef DRIVERS_BOOT_TOOL_H
 #define DRIVERS_BOOT_TOOL_H
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 
 /* Waits for argv[0], an absolute path, and returns its exit status; -E_* if it did not start or
  * was killed. Its output is appended to `output` up to that buffer's limit. */

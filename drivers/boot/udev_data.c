@@ -4,7 +4,7 @@
 #include <sys/stat.h>
 
 #include "drivers/boot/sysfs.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 /* ceph-volume fails on a line with a second '='. */
 static void put_line_end(struct buf *record, const char *text, bool is_value)

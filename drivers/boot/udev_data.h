@@ -8,7 +8,7 @@
 #ifndef DRIVERS_BOOT_UDEV_DATA_H
 #define DRIVERS_BOOT_UDEV_DATA_H
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 #include "drivers/boot/device_names.h"
 
 #define UDEV_DATA_DIR "/run/udev/data"

@@ -1,8 +1,8 @@
-/* Shared by the files that implement port/host_cleanup.h. */
+/* Shared by the files that implement lib/port/host_cleanup.h. */
 #ifndef DRIVERS_CLEANUP_CLEANUP_INT_H
 #define DRIVERS_CLEANUP_CLEANUP_INT_H
 
-#include "port/host_cleanup.h"
+#include "lib/port/host_cleanup.h"
 
 enum { CLEANUP_LIST_MAX_BYTES = 256 * 1024 * 1024 };
 

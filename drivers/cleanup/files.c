@@ -1,4 +1,4 @@
-/* Files and directories. See port/host_cleanup.h. */
+/* Files and directories. See lib/port/host_cleanup.h. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>

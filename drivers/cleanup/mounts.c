@@ -1,4 +1,4 @@
-/* Mounts. See port/host_cleanup.h. */
+/* Mounts. See lib/port/host_cleanup.h. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -10,8 +10,8 @@
 #include "drivers/cni/named_namespace.h"
 #include "kernel-glue/abi/mount_table.h"
 #include "kernel-glue/abi/path.h"
-#include "port/file.h"
-#include "port/runtime.h"
+#include "lib/port/file.h"
+#include "lib/port/runtime.h"
 
 /* Every mount below these directories of the data directory belongs to a pod. */
 static const char *const pod_directories[] = {"pods", "run/pods", "kubelet"};

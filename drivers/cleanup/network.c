@@ -1,4 +1,4 @@
-/* Links, routes, addresses, nftables and IPVS. See port/host_cleanup.h. */
+/* Links, routes, addresses, nftables and IPVS. See lib/port/host_cleanup.h. */
 #include <unistd.h>
 
 #include "drivers/cleanup/cleanup_int.h"

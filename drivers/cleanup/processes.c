@@ -1,6 +1,6 @@
 /*
  * Processes and cgroups. A pod is Keelson's only if the data directory records it
- * (drivers/runtime/engine.h): a kubelet uses the same cgroup names. See port/host_cleanup.h.
+ * (drivers/runtime/engine.h): a kubelet uses the same cgroup names. See lib/port/host_cleanup.h.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -9,8 +9,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
-#include "codec/json.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/json.h"
 #include "drivers/cleanup/cleanup_int.h"
 #include "drivers/runtime/cgroup.h"
 

@@ -3,10 +3,10 @@
 
 #include <limits.h>
 
-#include "base/log.h"
-#include "base/str_buffer.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/boot/tool.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 #define CONSEQUENCE "Services and NetworkPolicies fail between pods on a CNI plugin's bridge"
 

@@ -8,7 +8,7 @@
 
 #include <stdbool.h>
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 /* Sets net.bridge.bridge-nf-call-iptables and -ip6tables. If they are missing and may_load is true,
  * runs modprobe first and waits for it. err names the consequence and the remedy. */

@@ -15,8 +15,8 @@
 #ifndef DRIVERS_CNI_JAIL_H
 #define DRIVERS_CNI_JAIL_H
 
-#include "base/err.h"
-#include "codec/json.h"
+#include "lib/base/err.h"
+#include "lib/codec/json.h"
 
 #define JAIL_PLUGINS "/opt/cni/bin"
 #define JAIL_CONFIG  "/etc/cni/net.d"

@@ -6,7 +6,7 @@
 #ifndef DRIVERS_CNI_NAMED_NAMESPACE_H
 #define DRIVERS_CNI_NAMED_NAMESPACE_H
 
-#include "base/str.h"
+#include "lib/base/str.h"
 
 #define NAMED_NAMESPACE_DIR    "/run/netns"
 #define NAMED_NAMESPACE_PREFIX "keelson-" /* the pod's UID follows */

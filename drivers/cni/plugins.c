@@ -10,13 +10,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/arena.h"
-#include "base/str_buffer.h"
+#include "lib/base/arena.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/cni/jail.h"
 #include "drivers/cni/named_namespace.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/subprocess.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 #define ATTACHMENTS JAIL_STATE "/attachments"
 

@@ -6,8 +6,8 @@
 #ifndef DRIVERS_CNI_PLUGINS_H
 #define DRIVERS_CNI_PLUGINS_H
 
-#include "codec/cni.h"
-#include "codec/json.h"
+#include "lib/codec/cni.h"
+#include "lib/codec/json.h"
 
 struct cni_call {
     enum cni_verb verb;

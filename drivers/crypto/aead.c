@@ -1,10 +1,10 @@
-/* AES-256-GCM by OpenSSL. See port/crypto.h. */
+/* AES-256-GCM by OpenSSL. See lib/port/crypto.h. */
 #include <limits.h>
 
-#include "base/assert.h"
-#include "base/mem.h"
+#include "lib/base/assert.h"
+#include "lib/base/mem.h"
 #include "drivers/crypto/openssl_util.h"
-#include "port/crypto.h"
+#include "lib/port/crypto.h"
 
 struct crypto_aead {
     EVP_CIPHER_CTX *cipher;

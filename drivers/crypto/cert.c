@@ -6,7 +6,7 @@
 #include <time.h>
 
 #include "drivers/crypto/crypto_int.h"
-#include "port/crypto_derive.h"
+#include "lib/port/crypto_derive.h"
 
 enum { PEM_BYTES = 16 * 1024, SUBJECT_BYTES = 4096 };
 

@@ -1,9 +1,9 @@
-/* See port/cert_id.h. */
-#include "port/cert_id.h"
+/* See lib/port/cert_id.h. */
+#include "lib/port/cert_id.h"
 
 #include <mbedtls/x509_crt.h>
 
-#include "codec/pem.h"
+#include "lib/codec/pem.h"
 #include "drivers/crypto/crypto_int.h"
 
 enum { DER_BYTES = 256 * 1024, PART_BYTES = 64 };

@@ -1,11 +1,11 @@
 /* Certificates of outside parties, by OpenSSL: mbedTLS rejects Ed25519 and name constraints. See
- * port/crypto.h. */
+ * lib/port/crypto.h. */
 #include <openssl/x509v3.h>
 #include <time.h>
 
 #include "drivers/crypto/cert_serial.h"
 #include "drivers/crypto/openssl_util.h"
-#include "port/crypto.h"
+#include "lib/port/crypto.h"
 
 static bool read_time(const ASN1_TIME *t, int64_t *ret_s)
 {

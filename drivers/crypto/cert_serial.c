@@ -1,7 +1,7 @@
 /* See cert_serial.h. */
 #include "drivers/crypto/cert_serial.h"
 
-#include "port/crypto.h"
+#include "lib/port/crypto.h"
 
 #define MARKER "KSN"
 

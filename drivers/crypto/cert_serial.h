@@ -7,7 +7,7 @@
 #ifndef DRIVERS_CRYPTO_CERT_SERIAL_H
 #define DRIVERS_CRYPTO_CERT_SERIAL_H
 
-#include "base/str.h"
+#include "lib/base/str.h"
 
 enum { CERT_SERIAL_BYTES = 20, CERT_SERIAL_RANDOM_BYTES = 12 }; /* the random ones are last */
 

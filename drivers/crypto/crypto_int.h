@@ -7,7 +7,7 @@
 #include <mbedtls/x509_crt.h>
 
 #include "drivers/crypto/cert_serial.h"
-#include "port/crypto.h"
+#include "lib/port/crypto.h"
 
 struct crypto_key {
     mbedtls_pk_context pk;

@@ -1,8 +1,8 @@
 /* Parses and verifies certificate requests (PKCS #10, RFC 2986), by OpenSSL: mbedTLS has no public
- * function that verifies one, and rejects Ed25519 and empty subjects. See port/crypto.h. */
+ * function that verifies one, and rejects Ed25519 and empty subjects. See lib/port/crypto.h. */
 #include "drivers/crypto/csr.h"
 
-#include "base/mem.h"
+#include "lib/base/mem.h"
 #include "drivers/crypto/openssl_util.h"
 
 /* The signature proves that the requester has the key. */

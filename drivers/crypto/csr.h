@@ -4,7 +4,7 @@
 
 #include <openssl/x509v3.h>
 
-#include "port/crypto.h"
+#include "lib/port/crypto.h"
 
 struct csr {
     X509_REQ *request;

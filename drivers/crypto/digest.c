@@ -9,8 +9,8 @@
 #include <openssl/sha.h>
 #include <sys/random.h>
 
-#include "port/crypto.h"
-#include "port/hash/sha512.h"
+#include "lib/port/crypto.h"
+#include "lib/port/hash/sha512.h"
 
 _Static_assert(sizeof(SHA256_CTX) <= sizeof(struct sha256), "sha256 state fits");
 _Static_assert(sizeof(SHA512_CTX) <= sizeof(struct sha512), "sha512 state fits");

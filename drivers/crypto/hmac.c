@@ -1,8 +1,8 @@
 /* HMAC by BearSSL: its callers authenticate a few bytes, some in processes that do not initialize
- * OpenSSL. See port/crypto.h. */
+ * OpenSSL. See lib/port/crypto.h. */
 #include <bearssl.h>
 
-#include "port/crypto.h"
+#include "lib/port/crypto.h"
 
 int hmac_sha256(struct str key, struct str message, uint8_t ret_digest[SHA256_BYTES])
 {

@@ -1,10 +1,10 @@
-/* JSON Web Keys and their signatures (RFC 7517, 7518, 8037), by OpenSSL. See port/crypto.h. */
+/* JSON Web Keys and their signatures (RFC 7517, 7518, 8037), by OpenSSL. See lib/port/crypto.h. */
 #include <openssl/core_names.h>
 #include <openssl/param_build.h>
 
-#include "base/mem.h"
+#include "lib/base/mem.h"
 #include "drivers/crypto/openssl_util.h"
-#include "port/crypto.h"
+#include "lib/port/crypto.h"
 
 enum { RSA_MIN_BITS = 2048, RSA_MAX_BITS = 8192, POINT_MAX_BYTES = 1 + 2 * 66 };
 

@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 #include "drivers/crypto/crypto_int.h"
-#include "port/crypto_derive.h"
+#include "lib/port/crypto_derive.h"
 
 void crypto_setup(void)
 {

@@ -1,5 +1,5 @@
-/* See port/key_wrap.h. */
-#include "port/key_wrap.h"
+/* See lib/port/key_wrap.h. */
+#include "lib/port/key_wrap.h"
 
 #include <bearssl.h>
 

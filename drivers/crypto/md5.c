@@ -1,5 +1,5 @@
-/* port/md5.h on BearSSL. */
-#include "port/md5.h"
+/* lib/port/md5.h on BearSSL. */
+#include "lib/port/md5.h"
 
 #include <bearssl.h>
 

@@ -8,7 +8,7 @@
 #include <openssl/evp.h>
 #include <openssl/x509.h>
 
-#include "port/crypto.h"
+#include "lib/port/crypto.h"
 
 static inline const unsigned char *bytes_of(struct str s)
 {

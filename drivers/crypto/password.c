@@ -1,13 +1,13 @@
-/* port/password.h on the C library's crypt. That lacks Apache's variant of MD5 crypt, which is
+/* lib/port/password.h on the C library's crypt. That lacks Apache's variant of MD5 crypt, which is
  * what htpasswd writes by default: its rounds are laid out here, over BearSSL's MD5. */
-#include "port/password.h"
+#include "lib/port/password.h"
 
 #include <bearssl.h>
 #include <crypt.h>
 #include <stdlib.h>
 
-#include "base/str_buffer.h"
-#include "port/crypto.h"
+#include "lib/base/str_buffer.h"
+#include "lib/port/crypto.h"
 
 #define APR1 "$apr1$"
 #define SHA1 "{SHA}"

@@ -1,9 +1,9 @@
-/* PBKDF2 by OpenSSL. See port/crypto.h. */
+/* PBKDF2 by OpenSSL. See lib/port/crypto.h. */
 #include <limits.h>
 
-#include "base/assert.h"
+#include "lib/base/assert.h"
 #include "drivers/crypto/openssl_util.h"
-#include "port/crypto.h"
+#include "lib/port/crypto.h"
 
 int crypto_pbkdf2(struct str passphrase, struct str salt, uint32_t rounds,
                   uint8_t ret_key[SHA256_BYTES])

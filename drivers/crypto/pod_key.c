@@ -1,14 +1,14 @@
 /* Keys of pods, by OpenSSL. An RSA key takes seconds, so a thread generates it; a process runs one
- * such thread at a time. See port/pod_key.h. */
-#include "port/pod_key.h"
+ * such thread at a time. See lib/port/pod_key.h. */
+#include "lib/port/pod_key.h"
 
 #include <openssl/ec.h>
 #include <openssl/rsa.h>
 #include <stdatomic.h>
 
-#include "base/mem.h"
-#include "base/mem_cache.h"
-#include "base/thread.h"
+#include "lib/base/mem.h"
+#include "lib/base/mem_cache.h"
+#include "lib/base/thread.h"
 #include "drivers/crypto/openssl_util.h"
 
 enum { STACK_BYTES = 256 * 1024 };

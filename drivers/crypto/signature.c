@@ -1,5 +1,5 @@
-/* See port/signature.h. */
-#include "port/signature.h"
+/* See lib/port/signature.h. */
+#include "lib/port/signature.h"
 
 #include <openssl/pem.h>
 

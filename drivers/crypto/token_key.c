@@ -1,10 +1,10 @@
-/* See port/token_key.h. */
-#include "port/token_key.h"
+/* See lib/port/token_key.h. */
+#include "lib/port/token_key.h"
 
 #include <openssl/core_names.h>
 #include <openssl/ec.h>
 
-#include "base/mem.h"
+#include "lib/base/mem.h"
 #include "drivers/crypto/openssl_util.h"
 
 enum { RSA_MIN_BITS = 2048, NUMBER_MAX_BYTES = 1024, ID_BYTES = 48 };

@@ -1,4 +1,4 @@
-/* The commands' side of a cluster. See port/dev_cluster.h. */
+/* The commands' side of a cluster. See lib/port/dev_cluster.h. */
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -11,9 +11,9 @@
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/abi/subprocess.h"
-#include "port/fd.h"
-#include "port/file.h"
-#include "port/host_cleanup.h"
+#include "lib/port/fd.h"
+#include "lib/port/file.h"
+#include "lib/port/host_cleanup.h"
 
 enum { PASTA_START_MS = 60 * 1000 };
 

@@ -1,10 +1,10 @@
-/* What the files of this driver share. See port/dev_cluster.h. */
+/* What the files of this driver share. See lib/port/dev_cluster.h. */
 #ifndef DRIVERS_DEV_DEV_INT_H
 #define DRIVERS_DEV_DEV_INT_H
 
 #include <limits.h>
 
-#include "port/dev_cluster.h"
+#include "lib/port/dev_cluster.h"
 
 #define DEV_LOCK_FILE "launcher.lock"
 #define DEV_LOG_FILE  "launcher.log"

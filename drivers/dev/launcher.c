@@ -1,5 +1,5 @@
 /*
- * The watcher and the launcher (port/dev_cluster.h). The launcher has three states:
+ * The watcher and the launcher (lib/port/dev_cluster.h). The launcher has three states:
  *
  *   attached   `up` waits. The exit of a child, or of `up`, ends the cluster.
  *   detached   A child that exits is restarted; for a node, that is a reboot.
@@ -16,17 +16,17 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/backoff.h"
-#include "base/exit_log.h"
-#include "base/log.h"
-#include "base/str_buffer.h"
+#include "lib/base/backoff.h"
+#include "lib/base/exit_log.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/dev/dev_int.h"
 #include "drivers/runtime/cgroup.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/abi/subprocess.h"
-#include "port/fd.h"
-#include "port/file.h"
+#include "lib/port/fd.h"
+#include "lib/port/file.h"
 
 enum { PASTA, INWARD, OUTWARD, FIRST_NODE, CHILDREN_MAX = FIRST_NODE + DEV_NODES_MAX };
 enum { RESTART_FIRST_MS = 50, RESTART_MAX_MS = 10 * 1000, LOG_TAIL_BYTES = 240 };

@@ -2,7 +2,7 @@
  * through its tap, because pasta serves one address. */
 #include <errno.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/dev/dev_int.h"
 #include "drivers/net/socket/socket.h"
 #include "kernel-glue/abi/path.h"
@@ -11,8 +11,8 @@
 #include "kernel-glue/netlink/links.h"
 #include "kernel-glue/netlink/netlink.h"
 #include "kernel-glue/netlink/nft.h"
-#include "port/fd.h"
-#include "port/file.h"
+#include "lib/port/fd.h"
+#include "lib/port/file.h"
 
 #define BRIDGE "nodes"
 

@@ -5,15 +5,15 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/dev/dev_int.h"
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/abi/subprocess.h"
-#include "port/crypto.h"
-#include "port/fd.h"
-#include "port/file.h"
+#include "lib/port/crypto.h"
+#include "lib/port/fd.h"
+#include "lib/port/file.h"
 
 #define CONFIG_FILE   "/etc/keelson/keelson.yaml"
 #define COUNT(array)  (sizeof(array) / sizeof(array)[0])

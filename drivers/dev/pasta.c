@@ -5,7 +5,7 @@
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/subprocess.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 /* Where Podman has them, and so where pasta's AppArmor profiles allow a namespace. */
 #define NAMESPACE_PATH "/run/user/0/netns/router"

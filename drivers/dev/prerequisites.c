@@ -4,10 +4,10 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/dev/dev_int.h"
 #include "kernel-glue/abi/path.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 static bool is_in_path(const char *program)
 {

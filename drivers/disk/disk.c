@@ -2,7 +2,7 @@
  * Files relative to one directory descriptor; symbolic links are not followed. Several threads
  * may call at once.
  */
-#include "port/disk_dir.h"
+#include "lib/port/disk_dir.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -15,7 +15,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/mem.h"
+#include "lib/base/mem.h"
 
 enum { MIN_FREE_INODES = 16 };
 

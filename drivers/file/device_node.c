@@ -1,5 +1,5 @@
-/* See port/device_node.h. */
-#include "port/device_node.h"
+/* See lib/port/device_node.h. */
+#include "lib/port/device_node.h"
 
 #include <stddef.h>
 #include <sys/stat.h>

@@ -1,5 +1,5 @@
-/* See port/fd.h. */
-#include "port/fd.h"
+/* See lib/port/fd.h. */
+#include "lib/port/fd.h"
 
 #include <errno.h>
 #include <fcntl.h>

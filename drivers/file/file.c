@@ -1,6 +1,6 @@
 /* See file.h. */
 #include "drivers/file/replace.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -10,10 +10,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/log.h"
-#include "base/str_buffer.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "kernel-glue/abi/path.h"
-#include "port/fd.h"
+#include "lib/port/fd.h"
 
 #define SPARE ".spare"
 enum { SPARE_BYTES = 64 * 1024 };

@@ -1,11 +1,11 @@
-/* See port/file_link.h. */
-#include "port/file_link.h"
+/* See lib/port/file_link.h. */
+#include "lib/port/file_link.h"
 
 #include <errno.h>
 #include <limits.h>
 #include <unistd.h>
 
-#include "base/str.h"
+#include "lib/base/str.h"
 
 int file_set_link(int dir_fd, const char *name, const char *target, bool replace, struct err *err)
 {

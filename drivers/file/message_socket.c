@@ -1,12 +1,12 @@
-/* See port/message_socket.h. */
-#include "port/message_socket.h"
+/* See lib/port/message_socket.h. */
+#include "lib/port/message_socket.h"
 
 #include <errno.h>
 #include <sys/socket.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
-#include "base/assert.h"
+#include "lib/base/assert.h"
 
 union control {
     struct cmsghdr head;

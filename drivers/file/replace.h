@@ -1,8 +1,8 @@
-/* Variants of file_write_atomic (port/file.h) for drivers. */
+/* Variants of file_write_atomic (lib/port/file.h) for drivers. */
 #ifndef DRIVERS_FILE_REPLACE_H
 #define DRIVERS_FILE_REPLACE_H
 
-#include "port/file.h"
+#include "lib/port/file.h"
 
 /* Atomic for readers and concurrent writers, but not durable: for state that a reboot voids. */
 int file_write_unsynced(int at_fd, const char *path, struct str content, mode_t mode,

@@ -1,13 +1,13 @@
-/* See port/secret_dir.h. An empty file, ".encrypted", says which form the others have. */
-#include "port/secret_dir.h"
+/* See lib/port/secret_dir.h. An empty file, ".encrypted", says which form the others have. */
+#include "lib/port/secret_dir.h"
 
 #include <dirent.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/mem.h"
-#include "port/file.h"
-#include "port/secret_file.h"
+#include "lib/base/mem.h"
+#include "lib/port/file.h"
+#include "lib/port/secret_file.h"
 
 static const char encrypted_mark[] = ".encrypted";
 

@@ -1,5 +1,5 @@
-/* See port/secret_file.h. */
-#include "port/secret_file.h"
+/* See lib/port/secret_file.h. */
+#include "lib/port/secret_file.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -9,11 +9,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/assert.h"
-#include "base/mem.h"
-#include "base/str_buffer.h"
-#include "port/file.h"
-#include "port/key_wrap.h"
+#include "lib/base/assert.h"
+#include "lib/base/mem.h"
+#include "lib/base/str_buffer.h"
+#include "lib/port/file.h"
+#include "lib/port/key_wrap.h"
 
 #define MAGIC "keelson-sealed-1 "
 

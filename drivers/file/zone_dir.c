@@ -1,9 +1,9 @@
 /* See zone_dir.h. Files are read when they are needed: they are small, and the kernel keeps them. */
-#include "port/zone_dir.h"
+#include "lib/port/zone_dir.h"
 
 #include <unistd.h>
 
-#include "port/file.h"
+#include "lib/port/file.h"
 
 static int read_file(void *ctx, struct str name, struct buf *out)
 {

@@ -6,10 +6,10 @@
 #include <poll.h>
 #include <sys/xattr.h>
 
-#include "base/log.h"
+#include "lib/base/log.h"
 #include "kernel-glue/abi/path.h"
-#include "port/fd.h"
-#include "port/file.h"
+#include "lib/port/fd.h"
+#include "lib/port/file.h"
 
 #define DEFAULT_ACL "system.posix_acl_default"
 

@@ -3,7 +3,7 @@
 #ifndef DRIVERS_HOST_DATA_DIR_H
 #define DRIVERS_HOST_DATA_DIR_H
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 /*
  * Opens it, also through a symbolic link, and creates it if it is missing. Removes the default ACL

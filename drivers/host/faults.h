@@ -1,11 +1,11 @@
 /*
- * Observes a machine's faults (port/findings.h). What the machine does not have, or does not let
+ * Observes a machine's faults (lib/port/findings.h). What the machine does not have, or does not let
  * this process read, is left out. All of these can block. Out of memory shows in the arena.
  */
 #ifndef DRIVERS_HOST_FAULTS_H
 #define DRIVERS_HOST_FAULTS_H
 
-#include "codec/json.h"
+#include "lib/codec/json.h"
 
 struct faults {
     struct arena *arena;

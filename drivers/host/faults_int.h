@@ -3,7 +3,7 @@
 #define DRIVERS_HOST_FAULTS_INT_H
 
 #include "drivers/host/faults.h"
-#include "port/findings.h"
+#include "lib/port/findings.h"
 
 struct observation {
     const char *reason, *source;

@@ -14,7 +14,7 @@
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/abi/subprocess.h"
-#include "port/fd.h"
+#include "lib/port/fd.h"
 
 enum { RESULT_MAX_BYTES = 16 * 1024, FIRST_OWN_FD = 3 }; /* a pipe takes that in one write */
 

@@ -6,16 +6,16 @@
 #include <inttypes.h>
 #include <unistd.h>
 
-#include "base/map.h"
-#include "base/str_buffer.h"
-#include "codec/fault_text.h"
+#include "lib/base/map.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/fault_text.h"
 #include "drivers/boot/ext4_tools.h"
 #include "drivers/boot/sysfs.h"
 #include "drivers/host/faults_int.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/quota.h"
-#include "port/data_disk.h"
-#include "port/file.h"
+#include "lib/port/data_disk.h"
+#include "lib/port/file.h"
 
 enum { OPENED_FILES_MAX = 10000, NAMED_VOLUMES_BYTES = 480 };
 

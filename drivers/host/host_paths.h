@@ -8,7 +8,7 @@
 #ifndef DRIVERS_HOST_HOST_PATHS_H
 #define DRIVERS_HOST_HOST_PATHS_H
 
-#include "base/str.h"
+#include "lib/base/str.h"
 
 #define HOST_STATE_DIR "host" /* below STATE */
 

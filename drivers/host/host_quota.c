@@ -16,7 +16,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "base/log.h"
+#include "lib/base/log.h"
 #include "drivers/host/host_paths.h"
 #include "kernel-glue/abi/path_walk.h"
 #include "kernel-glue/abi/quota.h"

@@ -1,11 +1,11 @@
 /*
  * The project quota that all hostPath directories of the appliance (host_paths.h) share. The
- * runtime sets its limit (port/disk_space.h).
+ * runtime sets its limit (lib/port/disk_space.h).
  */
 #ifndef DRIVERS_HOST_HOST_QUOTA_H
 #define DRIVERS_HOST_HOST_QUOTA_H
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 /* Makes STATE/host a project, with all that releases up to 0.2.0 have written there, while no pod
  * runs. That visits every file once; if it is cut short, the next call goes on from there. 0 also

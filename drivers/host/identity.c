@@ -8,10 +8,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/log.h"
-#include "base/str_buffer.h"
-#include "port/crypto.h"
-#include "port/file.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
+#include "lib/port/crypto.h"
+#include "lib/port/file.h"
 
 static const char identity_file[] = "identity";
 

@@ -13,7 +13,7 @@
 #ifndef DRIVERS_HOST_IDENTITY_H
 #define DRIVERS_HOST_IDENTITY_H
 
-#include "base/str.h"
+#include "lib/base/str.h"
 
 #define HOST_LEGACY_NAME "keelson"
 

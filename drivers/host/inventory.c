@@ -5,11 +5,11 @@
 #include <stdio.h>
 #include <sys/sysmacros.h>
 
-#include "base/str_buffer.h"
-#include "codec/utf8.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/utf8.h"
 #include "drivers/boot/efi_boot.h"
 #include "drivers/boot/sysfs.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 enum { SECTOR_BYTES = 512, VPD_HEADER_BYTES = 4 };
 enum { PLAUSIBLE_MIN_C = -40, PLAUSIBLE_MAX_C = 150 }; /* inputs without a sensor read beyond */

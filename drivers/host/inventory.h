@@ -11,7 +11,7 @@
 
 #include <sys/types.h>
 
-#include "codec/json.h"
+#include "lib/codec/json.h"
 
 enum { INVENTORY_TEXT_MAX_BYTES = 128, INVENTORY_DEVICES_MAX = 256, INVENTORY_SENSORS_MAX = 64 };
 

@@ -9,7 +9,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#include "base/log.h"
+#include "lib/base/log.h"
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/mount_table.h"
 #include "kernel-glue/abi/path.h"

@@ -9,7 +9,7 @@
 
 #include <stdbool.h>
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 /* Mounts own_fd at the absolute path, which is created if it is missing, unless it is there
  * already. It stays locked until this process exits. -E_BUSY: the path has files, and cover is

@@ -6,14 +6,14 @@
 #include <limits.h>
 #include <unistd.h>
 
-#include "base/assert.h"
-#include "base/log.h"
-#include "base/str_buffer.h"
+#include "lib/base/assert.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/boot/sysfs.h"
 #include "drivers/net/lwip/lease_file.h"
 #include "kernel-glue/netlink/links.h"
-#include "port/crypto.h"
-#include "port/file.h"
+#include "lib/port/crypto.h"
+#include "lib/port/file.h"
 
 static const char file_name[] = "mac-addresses";
 

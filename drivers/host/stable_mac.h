@@ -16,7 +16,7 @@
 #ifndef DRIVERS_HOST_STABLE_MAC_H
 #define DRIVERS_HOST_STABLE_MAC_H
 
-#include "codec/json.h"
+#include "lib/codec/json.h"
 #include "kernel-glue/netlink/link_list.h"
 
 enum { STABLE_MAC_MAX_LINKS = 64 };

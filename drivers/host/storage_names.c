@@ -5,10 +5,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "kernel-glue/abi/path.h"
-#include "port/crypto.h"
-#include "port/file.h"
+#include "lib/port/crypto.h"
+#include "lib/port/file.h"
 
 enum { UUID_BYTES = 16, UUID_TEXT = 37, LINE_BYTES = 128 };
 

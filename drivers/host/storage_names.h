@@ -6,7 +6,7 @@
 #ifndef DRIVERS_HOST_STORAGE_NAMES_H
 #define DRIVERS_HOST_STORAGE_NAMES_H
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 /* Writes those files below ROOT/etc that are missing or empty; any other content is the user's.
  * Nothing is synced: the names are derived from the machine ID and the firmware's UUID, so what a

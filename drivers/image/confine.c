@@ -1,5 +1,5 @@
 /* See confine.h. */
-#include "port/image_confine.h"
+#include "lib/port/image_confine.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/own_users.h"
 #include "kernel-glue/abi/path.h"

@@ -7,9 +7,9 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#include "base/arena.h"
-#include "base/map.h"
-#include "base/str_buffer.h"
+#include "lib/base/arena.h"
+#include "lib/base/map.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/image/unpack_int.h"
 #include "kernel-glue/abi/path.h"
 

@@ -10,7 +10,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "base/str.h"
+#include "lib/base/str.h"
 
 struct dress_layer {
     int fd;             /* its directory */

@@ -1,13 +1,13 @@
-/* See port/probe_image.h. The archive has the format of `docker save`. */
-#include "port/probe_image.h"
+/* See lib/port/probe_image.h. The archive has the format of `docker save`. */
+#include "lib/port/probe_image.h"
 
-#include "base/arch.h"
-#include "base/buf.h"
-#include "base/str_buffer.h"
-#include "codec/archive/tar_write.h"
-#include "codec/json_format.h"
-#include "port/crypto.h"
-#include "port/file.h"
+#include "lib/base/arch.h"
+#include "lib/base/buf.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/archive/tar_write.h"
+#include "lib/codec/json_format.h"
+#include "lib/port/crypto.h"
+#include "lib/port/file.h"
 
 extern const char shim_elf_start[], shim_elf_end[]; /* contains drivers/shim/probe.c */
 

@@ -5,7 +5,7 @@
 
 #include <stdint.h>
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 /* -E_NO_SPACE unless the file system of fd keeps its reserve of blocks and inodes with `bytes`
  * more. */

@@ -1,5 +1,5 @@
 /* The list of images, in memory and in meta/. See store.h. */
-#include "port/image_store.h"
+#include "lib/port/image_store.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -8,9 +8,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/log.h"
-#include "base/str_buffer.h"
-#include "base/str_list.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
+#include "lib/base/str_list.h"
 #include "drivers/image/store_int.h"
 
 bool image_digest_ok(struct str digest)

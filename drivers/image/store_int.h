@@ -2,7 +2,7 @@
 #ifndef DRIVERS_IMAGE_STORE_INT_H
 #define DRIVERS_IMAGE_STORE_INT_H
 
-#include "port/image_store.h"
+#include "lib/port/image_store.h"
 
 enum { STORE_PATH_BYTES = 512, STORE_NAME_BYTES = 96 };
 #define STORE_BEGUN ".begun"

@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/image/space.h"
 #include "drivers/image/store_int.h"
 #include "drivers/image/tree.h"

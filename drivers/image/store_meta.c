@@ -5,9 +5,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
-#include "base/str_list.h"
-#include "codec/json.h"
+#include "lib/base/str_buffer.h"
+#include "lib/base/str_list.h"
+#include "lib/codec/json.h"
 #include "drivers/image/store_int.h"
 
 enum { META_BYTES = 16 * 1024 * 1024 };

@@ -2,7 +2,7 @@
 #ifndef DRIVERS_IMAGE_TREE_H
 #define DRIVERS_IMAGE_TREE_H
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 /* Removes name below dir_fd, whatever it is; 0 also when there is none. Nothing else may change
  * the tree meanwhile. Mount points inside make it fail (-E_BUSY). */

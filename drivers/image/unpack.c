@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "codec/archive/decompress.h"
+#include "lib/codec/archive/decompress.h"
 #include "drivers/image/unpack_int.h"
 
 enum { READ_BYTES = 256 * 1024 };

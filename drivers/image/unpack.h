@@ -14,7 +14,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 struct unpack_options {
     int in_fd;           /* the layer as the registry serves it; read to its end */

@@ -9,7 +9,7 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/image/space.h"
 #include "drivers/image/tree.h"
 #include "drivers/image/unpack_int.h"

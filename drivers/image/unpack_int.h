@@ -4,11 +4,11 @@
 
 #include <sys/stat.h>
 
-#include "base/buf.h"
-#include "base/map.h"
-#include "codec/archive/tar.h"
+#include "lib/base/buf.h"
+#include "lib/base/map.h"
+#include "lib/codec/archive/tar.h"
 #include "drivers/image/unpack.h"
-#include "port/volume_import.h"
+#include "lib/port/volume_import.h"
 
 enum {
     UNPACK_PATH_BYTES = 4096,

@@ -4,13 +4,13 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "base/arch.h"
-#include "base/buf.h"
-#include "base/str_buffer.h"
-#include "codec/little_endian.h"
+#include "lib/base/arch.h"
+#include "lib/base/buf.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/little_endian.h"
 #include "drivers/boot/sysfs.h"
 #include "drivers/install/tree_copy.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 #define VARIABLES "/run/keelson-install/efivars"
 #define GLOBAL    "-8be4df61-93ca-11d2-aa0d-00e098032b8c"

@@ -2,7 +2,7 @@
 #ifndef DRIVERS_INSTALL_BOOT_ENTRY_H
 #define DRIVERS_INSTALL_BOOT_ENTRY_H
 
-#include "codec/gpt.h"
+#include "lib/codec/gpt.h"
 
 /* Points the entry "Keelson" at the boot loader of this ESP, and makes it the first in the boot
  * order and the one of the next boot. Variables that are right already are not written. */

@@ -3,7 +3,7 @@
 
 #include <unistd.h>
 
-#include "base/log.h"
+#include "lib/base/log.h"
 #include "drivers/boot/device_links.h"
 #include "drivers/boot/sysfs.h"
 #include "drivers/host/inventory.h"

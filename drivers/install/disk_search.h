@@ -1,8 +1,8 @@
-/* What precedes matching a disk selector (config/disk_selector.h) against the machine's disks. */
+/* What precedes matching a disk selector (machine/config/disk_selector.h) against the machine's disks. */
 #ifndef DRIVERS_INSTALL_DISK_SEARCH_H
 #define DRIVERS_INSTALL_DISK_SEARCH_H
 
-#include "base/arena.h"
+#include "lib/base/arena.h"
 
 /* Waits until the set of disks has not changed for some seconds, since a disk that appears late
  * could make a match ambiguous. */

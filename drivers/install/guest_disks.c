@@ -5,11 +5,11 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "base/arch.h"
+#include "lib/base/arch.h"
 #include "drivers/boot/disk_layout.h"
 #include "drivers/boot/modules.h"
 #include "drivers/boot/sysfs.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 #define PCI_CLASS_AHCI "0x010601"
 

@@ -2,7 +2,7 @@
 #ifndef DRIVERS_INSTALL_GUEST_DISKS_H
 #define DRIVERS_INSTALL_GUEST_DISKS_H
 
-#include "base/arena.h"
+#include "lib/base/arena.h"
 
 /* In a virtual machine, loads the drivers of PCI disk controllers and SCSI devices that have none,
  * which waits for their disks. Runs no program if there is nothing to load. */

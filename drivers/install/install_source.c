@@ -6,7 +6,7 @@
 #include "drivers/boot/disk_layout.h"
 #include "drivers/install/tree_copy.h"
 #include "kernel-glue/boot/disks.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 #define PARTITION_ISO "KEELSON-ISO"
 

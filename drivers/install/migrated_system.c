@@ -6,11 +6,11 @@
 #include <limits.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/boot/disk_layout.h"
 #include "drivers/file/replace.h"
 #include "drivers/install/tree_copy.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 #define MOUNT_DIR "/run/keelson-migration"
 

@@ -2,7 +2,7 @@
 #ifndef DRIVERS_INSTALL_RAW_DISK_H
 #define DRIVERS_INSTALL_RAW_DISK_H
 
-#include "codec/gpt.h"
+#include "lib/codec/gpt.h"
 
 enum raw_disk_access {
     RAW_DISK_READ,

@@ -8,10 +8,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/mem.h"
-#include "base/str_buffer.h"
+#include "lib/base/mem.h"
+#include "lib/base/str_buffer.h"
 #include "kernel-glue/boot/disks.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 enum { PIECE = 1 << 20, DEPTH_MAX = 16 };
 

@@ -5,7 +5,7 @@
 
 #include <stdbool.h>
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 /* from is a file or a directory. What exists is overwritten. Files are durable, their names not. */
 int tree_copy(const char *from, const char *to, struct err *err) MUST_CHECK;

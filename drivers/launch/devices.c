@@ -9,7 +9,7 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/launch/launch.h"
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"

@@ -2,7 +2,7 @@
 #ifndef DRIVERS_LAUNCH_HOOK_H
 #define DRIVERS_LAUNCH_HOOK_H
 
-#include "port/container.h"
+#include "lib/port/container.h"
 
 /* Runs it in the caller's namespaces, with `input` on stdin and, when it names no environment, the
  * caller's. When it fails or takes too long, err has the beginning of its output. */

@@ -10,9 +10,9 @@
 #ifndef DRIVERS_LAUNCH_PLAN_H
 #define DRIVERS_LAUNCH_PLAN_H
 
-#include "base/arena.h"
-#include "base/field.h"
-#include "port/container.h"
+#include "lib/base/arena.h"
+#include "lib/base/field.h"
+#include "lib/port/container.h"
 
 enum plan_flag {
     PLAN_EXEC = 1,           /* joins a running container: no mounts, no root of its own */

@@ -2,7 +2,7 @@
 #ifndef DRIVERS_LAUNCH_REPORT_H
 #define DRIVERS_LAUNCH_REPORT_H
 
-#include "base/str.h"
+#include "lib/base/str.h"
 
 enum report_kind {
     REPORT_CLOSED = 0,     /* it has executed its program, or is dead */

@@ -2,7 +2,7 @@
 #ifndef DRIVERS_LAUNCH_USERS_H
 #define DRIVERS_LAUNCH_USERS_H
 
-#include "base/arena.h"
+#include "lib/base/arena.h"
 
 struct users_identity {
     uint32_t uid, gid;

@@ -2,7 +2,7 @@
 #ifndef DRIVERS_LOOP_EPOLL_H
 #define DRIVERS_LOOP_EPOLL_H
 
-#include "port/poll.h"
+#include "lib/port/poll.h"
 
 /* -E_LIMIT when descriptors ran out. The loop closes it. */
 int poll_epoll_open(struct poll *ret_poll) MUST_CHECK;

@@ -3,7 +3,7 @@
 
 #include <unistd.h>
 
-#include "base/log.h"
+#include "lib/base/log.h"
 #include "kernel-glue/netlink/netlink.h"
 
 enum { BURST_MS = 500, RETRY_MS = 5000 };

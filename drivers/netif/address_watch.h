@@ -7,7 +7,7 @@
 #define DRIVERS_NETIF_ADDRESS_WATCH_H
 
 #include "kernel-glue/netlink/address_list.h"
-#include "loop/loop.h"
+#include "lib/loop/loop.h"
 
 struct address_watch {
     struct address_list list;

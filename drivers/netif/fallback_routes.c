@@ -1,8 +1,8 @@
 /* See fallback_routes.h. */
 #include "drivers/netif/fallback_routes.h"
 
-#include "base/limits.h"
-#include "base/log.h"
+#include "lib/base/limits.h"
+#include "lib/base/log.h"
 #include "drivers/netif/netif.h"
 #include "kernel-glue/netlink/owned.h"
 

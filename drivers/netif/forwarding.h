@@ -9,7 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 /* family: 4 or 6. plugins: interfaces that appear later may lead to pods, and are not trusted. */
 int forwarding_enable(uint8_t family, bool plugins, struct err *err) MUST_CHECK;

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "port/file.h"
+#include "lib/port/file.h"
 
 enum { STATE_UNCONNECTED = 0x07, STATE_LISTEN = 0x0a, WORD_DIGITS = 8 };
 enum { LINE_BYTES = 256, CHUNK_BYTES = 4096 };

@@ -3,7 +3,7 @@
 #ifndef DRIVERS_NETIF_LISTENERS_H
 #define DRIVERS_NETIF_LISTENERS_H
 
-#include "port/rules.h"
+#include "lib/port/rules.h"
 
 /* An IPv4-mapped address is given as IPv4. After a failure, some have been given. */
 int listeners_each(void (*found)(void *ctx, enum rules_protocol protocol,

@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "base/log.h"
-#include "base/str_buffer.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/netif/forwarding.h"
 #include "drivers/netif/repair.h"
 #include "drivers/netif/tunnel.h"

@@ -8,7 +8,7 @@
 #define DRIVERS_NETIF_NETIF_H
 
 #include "kernel-glue/netlink/route.h"
-#include "port/runtime.h"
+#include "lib/port/runtime.h"
 
 #define NETIF_BRIDGE "keelson0"
 enum { NETIF_NAME_BYTES = 16 };

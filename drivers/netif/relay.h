@@ -7,8 +7,8 @@
 #ifndef DRIVERS_NETIF_RELAY_H
 #define DRIVERS_NETIF_RELAY_H
 
-#include "base/err.h"
-#include "loop/loop.h"
+#include "lib/base/err.h"
+#include "lib/loop/loop.h"
 
 struct relay;
 

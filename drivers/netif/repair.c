@@ -5,13 +5,13 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/rules/tables.h"
 #include "kernel-glue/netlink/links.h"
 #include "kernel-glue/netlink/netlink.h"
 #include "kernel-glue/netlink/nft.h"
 #include "kernel-glue/netlink/owned.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 #define IPV4 "/proc/sys/net/ipv4/"
 

@@ -1,4 +1,4 @@
-/* port/route_probe.h on the kernel's sockets. */
+/* lib/port/route_probe.h on the kernel's sockets. */
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>

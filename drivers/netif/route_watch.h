@@ -6,9 +6,9 @@
 #ifndef DRIVERS_NETIF_ROUTE_WATCH_H
 #define DRIVERS_NETIF_ROUTE_WATCH_H
 
-#include "loop/loop.h"
-#include "port/net_prefix.h"
-#include "port/route_probe.h"
+#include "lib/loop/loop.h"
+#include "lib/port/net_prefix.h"
+#include "lib/port/route_probe.h"
 
 struct route_watch {
     /* range: of a route of ours, a tunnel's neighbor entry, or an address of the machine that was

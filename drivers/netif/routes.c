@@ -1,7 +1,7 @@
 /* Installs routes to other nodes' pods. New routes are added before stale ones are removed, so an
  * interrupted update keeps traffic flowing. See netif.h. */
-#include "base/limits.h"
-#include "base/map.h"
+#include "lib/base/limits.h"
+#include "lib/base/map.h"
 #include "drivers/netif/fallback_routes.h"
 #include "drivers/netif/netif.h"
 #include "drivers/netif/tunnel.h"

@@ -6,10 +6,10 @@
 #ifndef DRIVERS_NETIF_TUNNEL_H
 #define DRIVERS_NETIF_TUNNEL_H
 
-#include "base/map.h"
+#include "lib/base/map.h"
 #include "kernel-glue/netlink/links.h"
 #include "kernel-glue/netlink/wireguard.h"
-#include "port/runtime.h"
+#include "lib/port/runtime.h"
 
 #define TUNNEL_LINKS          "keelson-" /* how their names begin */
 #define TUNNEL_VXLAN_LINK     TUNNEL_LINKS "vxlan"

@@ -3,10 +3,10 @@
  * cluster knows the key. That way the kernel derives the public key and keeps the private one
  * across role restarts. See tunnel.h.
  */
-#include "base/limits.h"
-#include "base/map.h"
+#include "lib/base/limits.h"
+#include "lib/base/map.h"
 #include "drivers/netif/tunnel.h"
-#include "port/crypto.h"
+#include "lib/port/crypto.h"
 
 #define LINK TUNNEL_WIREGUARD_LINK
 #define NEXT TUNNEL_NEXT_KEY_LINK

@@ -3,7 +3,7 @@
 
 #include <unistd.h>
 
-#include "base/limits.h"
+#include "lib/base/limits.h"
 #include "drivers/netif/netif.h"
 #include "drivers/netif/tunnel.h"
 #include "kernel-glue/netlink/links.h"

@@ -5,8 +5,8 @@
 #ifndef DRIVERS_NETIF_TUNNEL_PEERS_H
 #define DRIVERS_NETIF_TUNNEL_PEERS_H
 
-#include "base/map.h"
-#include "port/runtime.h"
+#include "lib/base/map.h"
+#include "lib/port/runtime.h"
 
 struct tunnel_peers { /* zeroed at first */
     struct map by_pods;

@@ -6,9 +6,9 @@
 #ifndef DRIVERS_PLUGIN_DEVICE_DIRECTORIES_H
 #define DRIVERS_PLUGIN_DEVICE_DIRECTORIES_H
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 
-/* RUNTIME_DEVICE_DIRECTORIES of port/runtime.h. */
+/* RUNTIME_DEVICE_DIRECTORIES of lib/port/runtime.h. */
 int device_directories_list(struct str paths, int *ret_fd, struct err *err) MUST_CHECK;
 
 #endif

@@ -14,9 +14,9 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "base/field.h"
-#include "base/log.h"
-#include "base/str_buffer.h"
+#include "lib/base/field.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/host/published_dir.h"
 #include "drivers/plugin/device_directories.h"
 #include "drivers/volume/kubelet_dir.h"
@@ -24,7 +24,7 @@
 #include "kernel-glue/abi/mount_table.h"
 #include "kernel-glue/abi/mountinfo.h"
 #include "kernel-glue/abi/path.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 enum {
     LISTING_BYTES = 16 * 1024 * 1024,

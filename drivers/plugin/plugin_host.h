@@ -13,9 +13,9 @@
 #ifndef DRIVERS_PLUGIN_PLUGIN_HOST_H
 #define DRIVERS_PLUGIN_PLUGIN_HOST_H
 
-#include "codec/json.h"
-#include "loop/loop.h"
-#include "port/runtime.h"
+#include "lib/codec/json.h"
+#include "lib/loop/loop.h"
+#include "lib/port/runtime.h"
 
 enum { PLUGIN_HOST_PATH = 1024 };
 
@@ -34,7 +34,7 @@ void plugin_host_init(struct plugin_host *h, struct loop *loop, const char *data
  * would not see what a plugin creates there. */
 int plugin_host_check_path(const struct plugin_host *h, const char *path,
                            struct err *err) MUST_CHECK;
-/* plugin_open of port/runtime.h. */
+/* plugin_open of lib/port/runtime.h. */
 void plugin_host_open(const struct plugin_host *h, enum runtime_plugin_file what, const char *name,
                       struct str input, runtime_streams_fn *done, void *ctx);
 

@@ -8,7 +8,7 @@
 #include "drivers/launch/hook.h"
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/process.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 #define PARSER "/sbin/apparmor_parser"
 #define ABI    "abi/3.0"

@@ -2,7 +2,7 @@
 #ifndef DRIVERS_PREPARE_APPARMOR_H
 #define DRIVERS_PREPARE_APPARMOR_H
 
-#include "port/container_names.h"
+#include "lib/port/container_names.h"
 
 /* The text of APPARMOR_DEFAULT; empty on a machine without AppArmor or without apparmor_parser. */
 struct str apparmor_default(void);

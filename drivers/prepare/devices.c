@@ -6,7 +6,7 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/prepare/prepare.h"
 #include "kernel-glue/abi/device_filter.h"
 #include "kernel-glue/abi/process.h"

@@ -3,7 +3,7 @@
 
 #include <sys/resource.h>
 
-#include "base/assert.h"
+#include "lib/base/assert.h"
 #include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/abi/seccomp.h"

@@ -10,7 +10,7 @@
 
 #include "drivers/launch/plan.h"
 #include "kernel-glue/abi/mount.h"
-#include "port/container.h"
+#include "lib/port/container.h"
 
 enum { PREPARE_PLAN_BYTES = 3 * 1024 * 1024 };
 

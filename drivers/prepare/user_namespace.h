@@ -5,7 +5,7 @@
 
 #include <sys/types.h>
 
-#include "port/container.h"
+#include "lib/port/container.h"
 
 /* A child that does nothing but keep new namespaces alive. */
 struct namespace_holder {

@@ -6,13 +6,13 @@
 #include <limits.h>
 #include <sys/statvfs.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/repair/output.h"
 #include "drivers/runtime/usage.h"
 #include "drivers/volume/data_disk_dir.h"
 #include "kernel-glue/abi/path.h"
-#include "port/deleted_volume.h"
-#include "port/file.h"
+#include "lib/port/deleted_volume.h"
+#include "lib/port/file.h"
 
 enum { ROW_ARENA_BYTES = 256 * 1024 };
 

@@ -12,7 +12,7 @@
 
 #include <stdbool.h>
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 int disk_usage_of_state(const char *data_dir, bool appliance, int out_fd,
                         struct err *err) MUST_CHECK;

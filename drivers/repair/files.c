@@ -5,8 +5,8 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
-#include "codec/time.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/time.h"
 #include "drivers/repair/output.h"
 #include "drivers/repair/pack.h"
 #include "drivers/runtime/usage.h"

@@ -5,9 +5,9 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "kernel-glue/abi/path.h"
-#include "port/data_disk.h"
+#include "lib/port/data_disk.h"
 
 #define LOST_AND_FOUND "lost+found"
 

@@ -17,7 +17,7 @@
 #include <limits.h>
 #include <stdbool.h>
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 struct location {
     char path[PATH_MAX]; /* absolute, without doubled slashes and a final one */

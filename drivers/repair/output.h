@@ -2,7 +2,7 @@
 #ifndef DRIVERS_REPAIR_OUTPUT_H
 #define DRIVERS_REPAIR_OUTPUT_H
 
-#include "codec/json.h"
+#include "lib/codec/json.h"
 
 /* -E_CLOSED: the reader has gone. */
 int output_write(int fd, struct str bytes, struct err *err) MUST_CHECK;

@@ -10,14 +10,14 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#include "base/arena.h"
-#include "base/map.h"
-#include "base/str_buffer.h"
-#include "codec/archive/tar_write.h"
+#include "lib/base/arena.h"
+#include "lib/base/map.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/archive/tar_write.h"
 #include "drivers/image/unpack.h"
 #include "drivers/repair/output.h"
 #include "kernel-glue/abi/path.h"
-#include "port/volume_archive.h"
+#include "lib/port/volume_archive.h"
 
 enum {
     WRITE_BYTES = 64 * 1024,

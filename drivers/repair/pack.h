@@ -1,5 +1,5 @@
 /*
- * Writes a directory tree as an archive (port/volume_archive.h), with owners, modes, times, hard
+ * Writes a directory tree as an archive (lib/port/volume_archive.h), with owners, modes, times, hard
  * links, holes, and the extended attributes that unpack.h restores. It follows no link and enters
  * no mount. Its memory is bounded. It blocks.
  *
@@ -9,7 +9,7 @@
 #ifndef DRIVERS_REPAIR_PACK_H
 #define DRIVERS_REPAIR_PACK_H
 
-#include "port/volume_archive.h"
+#include "lib/port/volume_archive.h"
 
 enum {
     PACK_DEPTH_MAX = 500,

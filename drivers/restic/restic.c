@@ -6,10 +6,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/assert.h"
-#include "base/str_buffer.h"
-#include "codec/restic_output.h"
-#include "codec/time.h"
+#include "lib/base/assert.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/restic_output.h"
+#include "lib/codec/time.h"
 #include "drivers/image/space.h"
 #include "drivers/restic/sandbox.h"
 #include "kernel-glue/abi/path.h"

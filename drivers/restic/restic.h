@@ -1,11 +1,11 @@
 /*
  * The steps of a volume backup or restore, as runs of restic. They block, and are for the sandbox
- * (sandbox.h). codec/restic_output.h has the tags of snapshots.
+ * (sandbox.h). lib/codec/restic_output.h has the tags of snapshots.
  */
 #ifndef DRIVERS_RESTIC_RESTIC_H
 #define DRIVERS_RESTIC_RESTIC_H
 
-#include "codec/json.h"
+#include "lib/codec/json.h"
 
 #define RESTIC_CA_FILE "ca.pem"  /* in the sandbox's work directory */
 #define RESTIC_TARGET  "/target" /* a restore puts the snapshot's path below this */
@@ -13,7 +13,7 @@
 struct restic_call {
     struct arena *arena;
     const char *program;
-    const struct json *job;      /* the arguments of init/operations/restic.h */
+    const struct json *job;      /* the arguments of machine/init/operations/restic.h */
     const struct json *outbound; /* that section of keelson.yaml, or NULL */
     const char *path;            /* of the volume, in snapshots */
     int64_t keep_bytes;          /* must stay free of the disk that it writes to */

@@ -9,7 +9,7 @@
 #ifndef DRIVERS_RESTIC_SANDBOX_H
 #define DRIVERS_RESTIC_SANDBOX_H
 
-#include "base/str.h"
+#include "lib/base/str.h"
 
 #define RESTIC_SANDBOX_WORK       "/work"
 #define RESTIC_SANDBOX_REPOSITORY "/repository"

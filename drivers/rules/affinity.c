@@ -1,7 +1,7 @@
 /* See affinity.h. */
 #include "drivers/rules/affinity.h"
 
-#include "base/map.h"
+#include "lib/base/map.h"
 
 struct carry {
     struct nft *n;

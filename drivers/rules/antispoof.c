@@ -4,7 +4,7 @@
  */
 #include "drivers/rules/antispoof.h"
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/rules/match.h"
 #include "drivers/rules/tables.h"
 

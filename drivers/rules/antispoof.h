@@ -6,8 +6,8 @@
 #ifndef DRIVERS_RULES_ANTISPOOF_H
 #define DRIVERS_RULES_ANTISPOOF_H
 
-#include "base/err.h"
-#include "port/net.h"
+#include "lib/base/err.h"
+#include "lib/port/net.h"
 
 struct antispoof_macs {
     uint8_t pod[6], gateway[6];

@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "base/arena.h"
+#include "lib/base/arena.h"
 
 enum { MAX_SINGLE_REJECTIONS = 8, REASONS_BYTES = 16 * 1024 * 1024 };
 

@@ -5,7 +5,7 @@
 #ifndef DRIVERS_RULES_BISECT_H
 #define DRIVERS_RULES_BISECT_H
 
-#include "port/runtime.h"
+#include "lib/port/runtime.h"
 
 struct rejections { /* where they are reported */
     runtime_rejected_fn *report;

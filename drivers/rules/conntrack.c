@@ -4,7 +4,7 @@
 #include <ifaddrs.h>
 #include <netinet/in.h>
 
-#include "base/map.h"
+#include "lib/base/map.h"
 #include "kernel-glue/netlink/conntrack.h"
 
 struct flow_scan {

@@ -3,7 +3,7 @@
 
 #include "drivers/rules/match.h"
 #include "drivers/rules/tables.h"
-#include "port/dns_socket.h"
+#include "lib/port/dns_socket.h"
 
 #define INPUT  "dns-input"
 #define OUTPUT "dns-output"

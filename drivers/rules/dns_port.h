@@ -13,7 +13,7 @@
 #define DRIVERS_RULES_DNS_PORT_H
 
 #include "kernel-glue/netlink/nft.h"
-#include "port/rules.h"
+#include "lib/port/rules.h"
 
 /* Part of a new table. Call it when the NAT chains "prerouting" and "output" exist and are still
  * empty: it also keeps host ports from capturing queries. Does nothing if t->dns has another

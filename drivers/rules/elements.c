@@ -1,8 +1,8 @@
 /* See elements.h. */
 #include "drivers/rules/elements.h"
 
-#include "base/assert.h"
-#include "base/str_buffer.h"
+#include "lib/base/assert.h"
+#include "lib/base/str_buffer.h"
 
 struct element {
     const char *set;

@@ -6,7 +6,7 @@
 #ifndef DRIVERS_RULES_ELEMENTS_H
 #define DRIVERS_RULES_ELEMENTS_H
 
-#include "base/map.h"
+#include "lib/base/map.h"
 #include "kernel-glue/netlink/nft.h"
 
 enum { ELEMENT_BYTES = 64 }; /* of a key, and of data */

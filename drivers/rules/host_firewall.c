@@ -4,7 +4,7 @@
 #include <net/if.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/netif/netif.h"
 #include "drivers/rules/tables.h"
 #include "kernel-glue/netlink/forward_trace.h"

@@ -5,9 +5,9 @@
 #ifndef DRIVERS_RULES_HOST_FIREWALL_H
 #define DRIVERS_RULES_HOST_FIREWALL_H
 
-#include "base/err.h"
-#include "port/check_socket.h"
-#include "port/net_prefix.h"
+#include "lib/base/err.h"
+#include "lib/port/check_socket.h"
+#include "lib/port/net_prefix.h"
 
 /* pods: this node's CIDR. -E_FORBIDDEN: it does; err names the chain and the remedy. */
 int host_firewall_check(const struct net_prefix *pods, const struct net_prefix *cluster,

@@ -3,7 +3,7 @@
 
 #include "drivers/rules/ipvs_services.h"
 #include "kernel-glue/abi/own_users.h"
-#include "port/ingress_identity.h"
+#include "lib/port/ingress_identity.h"
 
 _Static_assert((int)INGRESS_IPVS_MARK == (int)VIRTUAL_MARK, "the proxy looks for this mark");
 

@@ -24,7 +24,7 @@ void ingress_tag_match_listener(struct nft *n);
 /* Part of the open rule: tags a packet of the proxy. */
 void ingress_tag_set(struct nft *n);
 /* After a table was rejected: whether the kernel lacks what tagging needs, or what
- * ingress_tag_match_listener does. The host check reports that (port/host_feature.h). */
+ * ingress_tag_match_listener does. The host check reports that (lib/port/host_feature.h). */
 bool ingress_tag_unsupported(const struct family *f);
 bool ingress_tag_listener_unsupported(const struct family *f);
 

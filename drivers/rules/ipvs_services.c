@@ -1,7 +1,7 @@
 /* See ipvs_services.h. */
 #include "drivers/rules/ipvs_services.h"
 
-#include "base/map.h"
+#include "lib/base/map.h"
 #include "drivers/rules/lb_chains.h"
 #include "kernel-glue/netlink/ipvs.h"
 

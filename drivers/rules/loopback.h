@@ -18,7 +18,7 @@
 #define LOOPBACK_CHAIN "from-loopback"
 
 /* For the IPv4 table, which has the NAT chain "postrouting". The chain stays empty on a host
- * that lacks HOST_NFT_CT or HOST_NFT_REWRITE (port/host_feature.h). */
+ * that lacks HOST_NFT_CT or HOST_NFT_REWRITE (lib/port/host_feature.h). */
 void loopback_put(struct nft *n);
 /* Part of the open rule: sets the source to 0.0.0.0. */
 void loopback_clear_source(struct nft *n);

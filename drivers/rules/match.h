@@ -3,7 +3,7 @@
 #define DRIVERS_RULES_MATCH_H
 
 #include "kernel-glue/netlink/nft.h"
-#include "port/rules.h"
+#include "lib/port/rules.h"
 
 /* What lists show the keys as: nftables' own numbers of types, six bits each when concatenated. */
 enum {

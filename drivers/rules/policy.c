@@ -13,7 +13,7 @@
  */
 #include "drivers/rules/policy.h"
 
-#include "base/limits.h"
+#include "lib/base/limits.h"
 #include "drivers/rules/conntrack.h"
 #include "drivers/rules/elements.h"
 #include "drivers/rules/ingress_tag.h"

@@ -1,13 +1,13 @@
 /*
- * NetworkPolicy enforcement in nftables. See port/policy.h. Without policies there is no table and
+ * NetworkPolicy enforcement in nftables. See lib/port/policy.h. Without policies there is no table and
  * no per-packet cost. Established connections survive a change.
  */
 #ifndef DRIVERS_RULES_POLICY_H
 #define DRIVERS_RULES_POLICY_H
 
-#include "base/err.h"
+#include "lib/base/err.h"
 #include "drivers/rules/bisect.h"
-#include "port/policy.h"
+#include "lib/port/policy.h"
 
 /* As runtime_ops.policy_apply. If the kernel takes no table of the usual kind, this fails, and the
  * selected pods are cut off by one that needs no connection tracking. rejected: NULL makes a

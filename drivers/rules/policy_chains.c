@@ -11,9 +11,9 @@
 
 #include <inttypes.h>
 
-#include "base/arena.h"
-#include "base/map.h"
-#include "base/str_buffer.h"
+#include "lib/base/arena.h"
+#include "lib/base/map.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/rules/ingress_tag.h"
 
 enum { INDEX_BYTES = 64 * 1024 * 1024 };

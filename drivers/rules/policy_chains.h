@@ -3,7 +3,7 @@
 #define DRIVERS_RULES_POLICY_CHAINS_H
 
 #include "drivers/rules/match.h"
-#include "port/policy.h"
+#include "lib/port/policy.h"
 
 extern const char *const policy_directions[2]; /* the names of their hooks and maps */
 

@@ -3,13 +3,13 @@
 
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/rules/match.h"
 #include "drivers/rules/tables.h"
 #include "drivers/rules/tunnel_filter.h"
 #include "kernel-glue/netlink/netlink.h"
-#include "port/crypto.h"
-#include "port/file.h"
+#include "lib/port/crypto.h"
+#include "lib/port/file.h"
 
 enum { PROTOCOL_IPIP = 4, PROTOCOL_IPV6 = 41, PROTOCOL_GRE = 47 };
 enum { PORT_AT = 2, UDP_HEADER_BYTES = 8, GRE_FIELD_BYTES = 4, GRE_HEADER_MAX_BYTES = 16 };

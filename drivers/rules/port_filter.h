@@ -8,8 +8,8 @@
 #ifndef DRIVERS_RULES_PORT_FILTER_H
 #define DRIVERS_RULES_PORT_FILTER_H
 
-#include "codec/json.h"
-#include "port/net_prefix.h"
+#include "lib/codec/json.h"
+#include "lib/port/net_prefix.h"
 
 /* A port of 0 is not filtered. */
 struct port_filter {

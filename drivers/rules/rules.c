@@ -9,7 +9,7 @@
  */
 #include "drivers/rules/rules.h"
 
-#include "base/map.h"
+#include "lib/base/map.h"
 #include "drivers/netif/netif.h"
 #include "drivers/rules/affinity.h"
 #include "drivers/rules/conntrack.h"

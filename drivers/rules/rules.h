@@ -5,9 +5,9 @@
 #ifndef DRIVERS_RULES_RULES_H
 #define DRIVERS_RULES_RULES_H
 
-#include "base/err.h"
+#include "lib/base/err.h"
 #include "drivers/rules/bisect.h"
-#include "port/rules.h"
+#include "lib/port/rules.h"
 
 /* As runtime_ops.rules_apply. A failure in one address family does not hold up the other. rejected: NULL makes a
  * rejected service a failure. */

@@ -13,7 +13,7 @@
 #define DRIVERS_RULES_TUNNEL_FILTER_H
 
 #include "kernel-glue/netlink/nft.h"
-#include "port/runtime.h"
+#include "lib/port/runtime.h"
 
 /* With routes->refilter, or where a table is needed and missing. */
 int tunnel_filter_apply(const struct runtime_routes *routes, struct err *err) MUST_CHECK;

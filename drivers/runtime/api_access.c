@@ -3,7 +3,7 @@
 
 #include <unistd.h>
 
-#include "base/log.h"
+#include "lib/base/log.h"
 #include "drivers/netif/netif.h"
 #include "drivers/runtime/pod_network.h"
 #include "kernel-glue/boot/filtered_listener.h"

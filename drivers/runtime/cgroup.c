@@ -8,11 +8,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/path_walk.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 #define CGROUP_OWN_LEAF "init"
 

@@ -5,7 +5,7 @@
 #ifndef DRIVERS_RUNTIME_CGROUP_H
 #define DRIVERS_RUNTIME_CGROUP_H
 
-#include "port/container.h"
+#include "lib/port/container.h"
 
 /* The root of cgroup2, wherever it is mounted (or nowhere). */
 int cgroup_root_open(int *ret_fd, struct err *err) MUST_CHECK;

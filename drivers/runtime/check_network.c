@@ -3,9 +3,9 @@
 
 #include <net/if.h>
 
-#include "base/assert.h"
-#include "base/log.h"
-#include "base/str_buffer.h"
+#include "lib/base/assert.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/net/socket/socket_int.h"
 #include "drivers/netif/repair.h"
 #include "drivers/runtime/network_watch.h"
@@ -13,7 +13,7 @@
 #include "kernel-glue/abi/syn_filter.h"
 #include "kernel-glue/netlink/netlink.h"
 #include "kernel-glue/netlink/owned.h"
-#include "port/check_socket.h"
+#include "lib/port/check_socket.h"
 
 enum { BACKLOG = 64, VETH_DEFAULT_MTU = 1500 };
 

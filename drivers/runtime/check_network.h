@@ -1,4 +1,4 @@
-/* The check namespace and the sockets of port/check_socket.h. */
+/* The check namespace and the sockets of lib/port/check_socket.h. */
 #ifndef DRIVERS_RUNTIME_CHECK_NETWORK_H
 #define DRIVERS_RUNTIME_CHECK_NETWORK_H
 

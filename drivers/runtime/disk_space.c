@@ -1,19 +1,19 @@
 /*
- * See port/disk_space.h. The quotas of the system disk are read in the loop, so that the limit of
+ * See lib/port/disk_space.h. The quotas of the system disk are read in the loop, so that the limit of
  * hostPaths is set before any later call starts a container. Walks and data disks need a worker.
  *
  * What is in use is read before what is free, so that concurrent writes make the results smaller.
  */
-#include "port/disk_space.h"
+#include "lib/port/disk_space.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
 #include <sys/statvfs.h>
 
-#include "base/field.h"
-#include "base/log.h"
-#include "base/str_buffer.h"
+#include "lib/base/field.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/host/host_paths.h"
 #include "drivers/runtime/usage.h"
 #include "drivers/runtime/worker.h"
@@ -21,7 +21,7 @@
 #include "drivers/volume/deleted.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/quota.h"
-#include "port/volume_copy_call.h"
+#include "lib/port/volume_copy_call.h"
 
 enum { VOLUME_DEADLINE_MS = 10 * 60 * 1000, NAME_BYTES = 256 };
 enum { LIMIT_STEP_BYTES = 1 << 20, LIMIT_STEP_INODES = 64 }; /* each change is a write */

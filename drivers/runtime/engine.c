@@ -7,8 +7,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/log.h"
-#include "base/str_buffer.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/netif/netif.h"
 #include "drivers/plugin/plugin_host.h"
 #include "drivers/rules/policy.h"

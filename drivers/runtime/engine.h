@@ -19,10 +19,10 @@
 #ifndef DRIVERS_RUNTIME_ENGINE_H
 #define DRIVERS_RUNTIME_ENGINE_H
 
-#include "base/buf.h"
-#include "loop/loop.h"
-#include "port/container.h"
-#include "port/runtime.h"
+#include "lib/base/buf.h"
+#include "lib/loop/loop.h"
+#include "lib/port/container.h"
+#include "lib/port/runtime.h"
 
 /* Where images come from; done functions as in struct runtime_ops. */
 struct engine_image_ops {

@@ -2,7 +2,7 @@
 #ifndef DRIVERS_RUNTIME_ENGINE_INT_H
 #define DRIVERS_RUNTIME_ENGINE_INT_H
 
-#include "base/map.h"
+#include "lib/base/map.h"
 #include "drivers/prepare/prepare.h"
 #include "drivers/prepare/user_namespace.h"
 #include "drivers/runtime/engine.h"

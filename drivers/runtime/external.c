@@ -7,13 +7,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
-#include "codec/json.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/json.h"
 #include "drivers/shim/bundle.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
-#include "port/container_names.h"
-#include "port/file.h"
+#include "lib/port/container_names.h"
+#include "lib/port/file.h"
 
 #define KEY "pods.external_runtimes"
 /* In the pod's directory of specifications: the runtime's state repeats them. */

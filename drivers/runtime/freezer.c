@@ -9,7 +9,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/log.h"
+#include "lib/base/log.h"
 #include "drivers/runtime/cgroup.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"

@@ -3,11 +3,11 @@
 
 #include <unistd.h>
 
-#include "base/backoff.h"
-#include "base/log.h"
-#include "base/mem.h"
-#include "base/str_buffer.h"
-#include "port/file.h"
+#include "lib/base/backoff.h"
+#include "lib/base/log.h"
+#include "lib/base/mem.h"
+#include "lib/base/str_buffer.h"
+#include "lib/port/file.h"
 
 enum { PENDING_MS = 2000, PERIOD_MS = 10 * 1000, DEADLINE_MS = 60 * 1000 };
 enum { PROBLEM_RETRY_MAX_MS = 60 * 1000, NOTE_RETRY_MAX_MS = 5 * 60 * 1000 };

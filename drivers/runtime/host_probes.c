@@ -10,7 +10,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/prepare/apparmor.h"
 #include "drivers/rules/ingress_tag.h"
 #include "drivers/rules/loopback.h"
@@ -28,10 +28,10 @@
 #include "kernel-glue/netlink/links.h"
 #include "kernel-glue/netlink/netlink.h"
 #include "kernel-glue/netlink/nft.h"
-#include "port/container_image.h"
-#include "port/file.h"
-#include "port/runtime.h"
-#include "port/zone_dir.h"
+#include "lib/port/container_image.h"
+#include "lib/port/file.h"
+#include "lib/port/runtime.h"
+#include "lib/port/zone_dir.h"
 
 #define SCRATCH        ".host-check" /* beside the pods, whose writable layers it stands for */
 #define SCRATCH_CGROUP "kubepods/host-check"

@@ -1,8 +1,8 @@
-/* Tries the features of port/host_feature.h, with the calls that pods and containers need. */
+/* Tries the features of lib/port/host_feature.h, with the calls that pods and containers need. */
 #ifndef DRIVERS_RUNTIME_HOST_PROBES_H
 #define DRIVERS_RUNTIME_HOST_PROBES_H
 
-#include "port/host_feature.h"
+#include "lib/port/host_feature.h"
 
 struct host_probe_target {
     int cgroup_fd; /* the root of cgroup2, or -1 */

@@ -5,8 +5,8 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "base/limits.h"
-#include "base/str_buffer.h"
+#include "lib/base/limits.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/runtime/engine_int.h"
 #include "drivers/runtime/overlay.h"
 #include "drivers/volume/volume.h"

@@ -5,13 +5,13 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/runtime/engine_int.h"
 #include "drivers/runtime/worker.h"
 #include "drivers/volume/local.h"
 #include "drivers/volume/ownership.h"
 #include "kernel-glue/abi/path.h"
-#include "port/repair.h"
+#include "lib/port/repair.h"
 
 /* Both wait for the disk to flush. */
 /* The node's metrics wait for it, and scrapers commonly give up after 10 seconds. */

@@ -2,7 +2,7 @@
  * The sources of a container's mounts that lie on users' paths: the node's directories and devices,
  * and subPaths. A worker opens them when the container is created, so that one that is missing or
  * hangs makes the container wait instead of fail. The start uses these descriptors without any call
- * to their file systems. See port/runtime.h for the spelling of sources.
+ * to their file systems. See lib/port/runtime.h for the spelling of sources.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -11,7 +11,7 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/runtime/engine_int.h"
 #include "drivers/volume/encryption.h"
 #include "drivers/volume/links.h"

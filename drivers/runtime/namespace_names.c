@@ -1,7 +1,7 @@
 /* See namespace_names.h. */
 #include "drivers/runtime/namespace_names.h"
 
-#include "base/log.h"
+#include "lib/base/log.h"
 #include "drivers/cni/named_namespace.h"
 #include "drivers/runtime/pod_network.h"
 #include "kernel-glue/abi/path.h"

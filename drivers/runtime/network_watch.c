@@ -4,8 +4,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/backoff.h"
-#include "base/log.h"
+#include "lib/base/backoff.h"
+#include "lib/base/log.h"
 #include "drivers/netif/repair.h"
 #include "drivers/netif/tunnel.h"
 #include "drivers/netif/tunnel_peers.h"

@@ -11,8 +11,8 @@
 #define DRIVERS_RUNTIME_NETWORK_WATCH_H
 
 #include "drivers/runtime/engine_int.h"
-#include "port/check_socket.h"
-#include "port/rules.h"
+#include "lib/port/check_socket.h"
+#include "lib/port/rules.h"
 
 /* Before network_setup: makes e->network_watch. Notifications that are unavailable are logged. */
 int network_watch_open(struct engine *e, struct err *err) MUST_CHECK;

@@ -6,9 +6,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/arena.h"
-#include "base/buf.h"
-#include "base/limits.h"
+#include "lib/base/arena.h"
+#include "lib/base/buf.h"
+#include "lib/base/limits.h"
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
 

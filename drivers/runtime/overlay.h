@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#include "base/str.h"
+#include "lib/base/str.h"
 
 /*
  * layers: directories, uppermost first, joined by ':'. dir: has the directories upper and work.

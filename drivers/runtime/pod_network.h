@@ -5,7 +5,7 @@
 #ifndef DRIVERS_RUNTIME_POD_NETWORK_H
 #define DRIVERS_RUNTIME_POD_NETWORK_H
 
-#include "codec/json.h"
+#include "lib/codec/json.h"
 #include "drivers/runtime/engine_int.h"
 
 /* With plugins, success comes with a line "UID REASON" for each CHECK that has failed since. */

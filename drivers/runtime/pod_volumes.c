@@ -1,5 +1,5 @@
 /*
- * volume_set, volume_open and host_path of port/runtime.h.
+ * volume_set, volume_open and host_path of lib/port/runtime.h.
  *
  * A pod's own volumes are set up in the loop only until its first container is created. From then
  * on a container may have mounted anything in them. Many files are never written in the loop,
@@ -9,15 +9,15 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "base/log.h"
-#include "base/str_buffer.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/plugin/plugin_host.h"
 #include "drivers/runtime/engine_int.h"
 #include "drivers/volume/kubelet_dir.h"
 #include "drivers/volume/resolve.h"
 #include "drivers/volume/volume.h"
 #include "kernel-glue/abi/path.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 enum {
     WRITE_DEADLINE_MS = 60 * 1000,

@@ -7,8 +7,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/log.h"
-#include "base/str_buffer.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/runtime/api_access.h"
 #include "drivers/runtime/cgroup.h"
 #include "drivers/runtime/engine_int.h"

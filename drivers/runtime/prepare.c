@@ -5,16 +5,16 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
-#include "codec/json.h"
-#include "codec/json_format.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/json.h"
+#include "lib/codec/json_format.h"
 #include "drivers/runtime/cgroup.h"
 #include "drivers/runtime/engine_int.h"
 #include "drivers/runtime/external.h"
 #include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 enum { SPEC_ARENA = 16 * 1024 * 1024, FD_ROOT = 3, FD_CGROUP = 4, FIXED_FDS = 5, OOM_SCORE_UNCHANGED = -1001 };
 enum { MOUNTS_MAX = 16000 };

@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/limits.h"
+#include "lib/base/limits.h"
 #include "drivers/runtime/engine_int.h"
 #include "drivers/runtime/overlay.h"
 #include "drivers/volume/links.h"

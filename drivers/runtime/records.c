@@ -5,9 +5,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/log.h"
-#include "base/str_buffer.h"
-#include "codec/json.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/json.h"
 #include "drivers/runtime/engine_int.h"
 
 bool record_name_ok(const char *name, size_t max)

@@ -6,9 +6,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/assert.h"
-#include "base/log.h"
-#include "base/str_buffer.h"
+#include "lib/base/assert.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/runtime/cgroup.h"
 #include "drivers/runtime/engine_int.h"
 #include "drivers/runtime/freezer.h"

@@ -13,7 +13,7 @@
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/abi/seccomp.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 /* ---- seccomp ---- */
 

@@ -6,7 +6,7 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/runtime/engine_int.h"
 
 enum { CLOSE_RETRY_MS = 100 };

@@ -3,8 +3,8 @@
 #define DRIVERS_RUNTIME_SHIM_LINK_H
 
 #include "drivers/runtime/shim_msg.h"
-#include "loop/liveness.h"
-#include "loop/loop.h"
+#include "lib/loop/liveness.h"
+#include "lib/loop/loop.h"
 
 struct shim_link;
 

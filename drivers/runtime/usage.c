@@ -8,8 +8,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/log.h"
-#include "base/str_buffer.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/runtime/cgroup.h"
 #include "drivers/runtime/usage.h"
 #include "drivers/runtime/worker.h"

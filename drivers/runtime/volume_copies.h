@@ -4,7 +4,7 @@
 
 #include "drivers/runtime/engine_int.h"
 #include "drivers/volume/local.h"
-#include "port/volume_copy_call.h"
+#include "lib/port/volume_copy_call.h"
 
 #define VOLUME_COPY_INDEX_SUFFIX "-index" /* follows the name of its copy */
 

@@ -1,11 +1,11 @@
-/* The steps of port/volume_copy_call.h, in a worker. Its descriptors close when it exits. */
+/* The steps of lib/port/volume_copy_call.h, in a worker. Its descriptors close when it exits. */
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/file.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/runtime/freezer.h"
 #include "drivers/runtime/usage.h"
 #include "drivers/runtime/volume_copies.h"
@@ -13,8 +13,8 @@
 #include "drivers/volume/tree_copy.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/quota.h"
-#include "port/data_disk.h"
-#include "port/file.h"
+#include "lib/port/data_disk.h"
+#include "lib/port/file.h"
 
 enum { CLONE_EXISTS = 1, MIB = 1 << 20, DIRECTORY = O_RDONLY | O_DIRECTORY };
 /* Work is counted in bytes, and an entry as one block. */

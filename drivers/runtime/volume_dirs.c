@@ -1,15 +1,15 @@
-/* The calls of port/volume_dir.h. */
+/* The calls of lib/port/volume_dir.h. */
 #include <errno.h>
 #include <fcntl.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/runtime/engine_int.h"
 #include "drivers/volume/kubelet_dir.h"
 #include "drivers/volume/ownership.h"
 #include "drivers/volume/volume.h"
 #include "kernel-glue/abi/path.h"
-#include "port/file.h"
-#include "port/volume_dir.h"
+#include "lib/port/file.h"
+#include "lib/port/volume_dir.h"
 
 enum {
     DEFAULT_DEADLINE_MS = 2 * 60 * 1000,

@@ -16,10 +16,10 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "base/assert.h"
-#include "base/exit_log.h"
-#include "base/log.h"
-#include "base/mem.h"
+#include "lib/base/assert.h"
+#include "lib/base/exit_log.h"
+#include "lib/base/log.h"
+#include "lib/base/mem.h"
 #include "drivers/runtime/shim_msg.h"
 #include "kernel-glue/abi/process.h"
 

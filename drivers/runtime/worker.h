@@ -11,8 +11,8 @@
 
 #include <limits.h>
 
-#include "base/err.h"
-#include "loop/loop.h"
+#include "lib/base/err.h"
+#include "lib/loop/loop.h"
 
 enum {
     WORKER_PATH_DEADLINE_MS = 10 * 1000, /* for a few calls on a user's path */

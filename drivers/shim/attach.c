@@ -10,7 +10,7 @@
 
 #include "drivers/shim/shim.h"
 
-/* PIPE_BYTES stays below LOSSY_BACKLOG_BYTES of core/node/server/session.c. */
+/* PIPE_BYTES stays below LOSSY_BACKLOG_BYTES of core/node/kubelet/server/session.c. */
 enum { PIPE_BYTES = 128 * 1024 };
 enum { PENDING_BYTES = LOG_REPLAY_BYTES + (SHIM_DRAIN_READS + 4) * SHIM_MSG_BYTES };
 

@@ -1,4 +1,4 @@
-/* See bundle.h. It turns the kubelet's specification (port/runtime.h) into a standard one. */
+/* See bundle.h. It turns the kubelet's specification (lib/port/runtime.h) into a standard one. */
 #include "drivers/shim/bundle.h"
 
 #include <fcntl.h>
@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "codec/json.h"
+#include "lib/codec/json.h"
 #include "drivers/launch/users.h"
 #include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/mount.h"

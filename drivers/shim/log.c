@@ -8,8 +8,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/limits.h"
-#include "base/str_buffer.h"
+#include "lib/base/limits.h"
+#include "lib/base/str_buffer.h"
 
 static int open_file(struct log *l)
 {

@@ -9,7 +9,7 @@
 
 #include <stdbool.h>
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 
 enum { LOG_LINE_BYTES = 16 * 1024, LOG_NAME_BYTES = 256 };
 

@@ -10,8 +10,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
-#include "codec/json.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/json.h"
 #include "drivers/launch/report.h"
 #include "drivers/shim/bundle.h"
 #include "kernel-glue/abi/path.h"

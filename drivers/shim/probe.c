@@ -11,7 +11,7 @@
 #include <sys/time.h>
 #include <unistd.h>
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 enum { TOKEN_BYTES = 128, CONNECT_S = 3 };
 

@@ -1,8 +1,8 @@
-/* The program of port/probe_image.h. It shares the shim's executable to save space. */
+/* The program of lib/port/probe_image.h. It shares the shim's executable to save space. */
 #ifndef DRIVERS_SHIM_PROBE_H
 #define DRIVERS_SHIM_PROBE_H
 
-#include "port/probe_image.h"
+#include "lib/port/probe_image.h"
 
 /* Returns the exit code. */
 int probe_main(const char *token_path, const char *scratch_path, const char *host,

@@ -5,7 +5,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/limits.h"
+#include "lib/base/limits.h"
 #include "drivers/launch/launch.h"
 #include "drivers/shim/shim.h"
 #include "kernel-glue/abi/process.h"

@@ -10,7 +10,7 @@
 
 #include <poll.h>
 
-#include "base/list.h"
+#include "lib/base/list.h"
 #include "drivers/runtime/shim_msg.h"
 #include "drivers/shim/log.h"
 #include "drivers/shim/monitor.h"

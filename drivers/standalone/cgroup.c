@@ -11,7 +11,7 @@
 #include "drivers/runtime/cgroup.h"
 #include "drivers/standalone/standalone_int.h"
 #include "kernel-glue/abi/path.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 #define V1_REMEDY "this runtime uses cgroup v2: boot with systemd.unified_cgroup_hierarchy=1"
 

@@ -1,5 +1,5 @@
 /* The `create` operation: turns a bundle into a process that waits for `start`. See
- * port/standalone.h. */
+ * lib/port/standalone.h. */
 #include <fcntl.h>
 #include <limits.h>
 #include <sys/file.h>
@@ -7,11 +7,11 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "codec/json.h"
-#include "codec/json_format.h"
+#include "lib/codec/json.h"
+#include "lib/codec/json_format.h"
 #include "drivers/file/replace.h"
 #include "drivers/standalone/standalone_int.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 static int real_path(struct arena *a, int at_fd, const char *what, const char *path,
                      const char **ret_path, int *ret_fd, struct err *err)

@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/backoff.h"
+#include "lib/base/backoff.h"
 #include "drivers/runtime/cgroup.h"
 #include "drivers/standalone/standalone_int.h"
 #include "kernel-glue/abi/path.h"

@@ -4,7 +4,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/prepare/user_namespace.h"
 #include "drivers/standalone/standalone_int.h"
 #include "kernel-glue/abi/process.h"

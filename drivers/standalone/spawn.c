@@ -8,7 +8,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "codec/json.h"
+#include "lib/codec/json.h"
 #include "drivers/file/replace.h"
 #include "drivers/launch/hook.h"
 #include "drivers/launch/report.h"
@@ -17,7 +17,7 @@
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/abi/subprocess.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 void spawning_init(struct spawning *w, struct standalone *c, const struct container_spec *s,
                    struct standalone_process *process)

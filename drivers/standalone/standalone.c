@@ -1,4 +1,4 @@
-/* Lifecycle operations on an existing container: start, exec, kill, delete. See port/standalone.h.
+/* Lifecycle operations on an existing container: start, exec, kill, delete. See lib/port/standalone.h.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -14,7 +14,7 @@
 #include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 enum { END_PATIENCE_MS = 30000, PIDS_BYTES = 32 * 1024 * 1024 };
 

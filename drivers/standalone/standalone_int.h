@@ -1,4 +1,4 @@
-/* Internal interfaces of the implementation of port/standalone.h. */
+/* Internal interfaces of the implementation of lib/port/standalone.h. */
 #ifndef DRIVERS_STANDALONE_STANDALONE_INT_H
 #define DRIVERS_STANDALONE_STANDALONE_INT_H
 
@@ -6,7 +6,7 @@
 
 #include "drivers/launch/launcher.h"
 #include "drivers/prepare/prepare.h"
-#include "port/standalone.h"
+#include "lib/port/standalone.h"
 
 /* ---- state.c ---- */
 /* Makes and locks the container's directory. */

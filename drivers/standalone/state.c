@@ -1,4 +1,4 @@
-/* Container state that persists between commands. See port/standalone.h. */
+/* Container state that persists between commands. See lib/port/standalone.h. */
 #include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
@@ -11,14 +11,14 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
-#include "codec/json.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/json.h"
 #include "drivers/file/replace.h"
 #include "drivers/runtime/cgroup.h"
 #include "drivers/standalone/standalone_int.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 enum { PROCESS_TEXT = 48, READ_BYTES = 32 * 1024, STAT_START_FIELD = 22 };
 

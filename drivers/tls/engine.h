@@ -1,11 +1,11 @@
 /*
- * What port/tls.h needs from a TLS library. tls.c owns the buffers and the lifetimes; an engine
+ * What lib/port/tls.h needs from a TLS library. tls.c owns the buffers and the lifetimes; an engine
  * reads ciphertext with tls_take_input and appends to `out`.
  */
 #ifndef DRIVERS_TLS_ENGINE_H
 #define DRIVERS_TLS_ENGINE_H
 
-#include "port/tls.h"
+#include "lib/port/tls.h"
 
 struct tls {
     struct tls_context *context;
@@ -16,7 +16,7 @@ struct tls {
     struct buf in, out;
     const char *alpn, *version; /* set by the engine when the handshake completes */
     char *read_error;
-    char *label, *names; /* see port/tls_peer.h; NULL: none */
+    char *label, *names; /* see lib/port/tls_peer.h; NULL: none */
     int read_rc;         /* once reading has failed */
     bool input_ended, established;
 };

@@ -3,8 +3,8 @@
 
 #include <time.h>
 
-#include "codec/time.h"
-#include "port/net.h"
+#include "lib/codec/time.h"
+#include "lib/port/net.h"
 
 enum { NAMES_SHOWN_BYTES = 200 };
 

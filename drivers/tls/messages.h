@@ -5,7 +5,7 @@
 #ifndef DRIVERS_TLS_MESSAGES_H
 #define DRIVERS_TLS_MESSAGES_H
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 
 enum { TLS_NAME_TEXT = 160 }; /* a distinguished name in a message */
 

@@ -1,9 +1,9 @@
-/* The part of port/tls.h that is the same for each library. Empty buffers hold no memory. */
-#include "base/assert.h"
-#include "base/log.h"
-#include "codec/pem.h"
+/* The part of lib/port/tls.h that is the same for each library. Empty buffers hold no memory. */
+#include "lib/base/assert.h"
+#include "lib/base/log.h"
+#include "lib/codec/pem.h"
 #include "drivers/tls/engine.h"
-#include "port/tls_peer.h"
+#include "lib/port/tls_peer.h"
 
 enum {
     INPUT_MAX = 256 * 1024,

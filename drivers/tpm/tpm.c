@@ -1,7 +1,7 @@
 /* See tpm.h. Numbers are big-endian; an answer is believed only as far as its bytes go. */
 #include "drivers/tpm/tpm.h"
 
-#include "base/mem.h"
+#include "lib/base/mem.h"
 
 enum {
     NO_SESSIONS = 0x8001, /* TPM_ST */

@@ -7,7 +7,7 @@
 #ifndef DRIVERS_TPM_TPM_H
 #define DRIVERS_TPM_TPM_H
 
-#include "port/tpm.h"
+#include "lib/port/tpm.h"
 
 enum { TPM_MESSAGE_MOST = 4096 }; /* bytes of a command, and of an answer */
 

@@ -7,9 +7,9 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "kernel-glue/abi/path.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 #define MARKER ".data-disk"
 

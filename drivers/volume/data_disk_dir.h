@@ -1,12 +1,12 @@
 /*
- * The directory keelson-ID that holds the volumes of a data disk (port/data_disk.h). A marker file
+ * The directory keelson-ID that holds the volumes of a data disk (lib/port/data_disk.h). A marker file
  * tells it from a directory of that name that something has created while the disk was away. All of
  * this blocks if the disk does.
  */
 #ifndef DRIVERS_VOLUME_DATA_DISK_DIR_H
 #define DRIVERS_VOLUME_DATA_DISK_DIR_H
 
-#include "port/data_disk.h"
+#include "lib/port/data_disk.h"
 
 /* The ID of the directory in a mount point; of several, the lowest. -E_NOT_FOUND: there is none. */
 int data_disk_dir_find(const char *mount_point, char ret_id[DATA_DISK_ID_BYTES],

@@ -7,12 +7,12 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "base/field.h"
-#include "base/log.h"
-#include "base/str_buffer.h"
+#include "lib/base/field.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "kernel-glue/abi/path.h"
-#include "port/file.h"
-#include "port/repair.h"
+#include "lib/port/file.h"
+#include "lib/port/repair.h"
 
 struct names {
     char deleted[NAME_MAX + 1], record[NAME_MAX + 1], purging[NAME_MAX + 1], staging[NAME_MAX + 1];

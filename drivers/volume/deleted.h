@@ -1,10 +1,10 @@
-/* The actions of port/deleted_volume.h on an open directory of volumes. They block. */
+/* The actions of lib/port/deleted_volume.h on an open directory of volumes. They block. */
 #ifndef DRIVERS_VOLUME_DELETED_H
 #define DRIVERS_VOLUME_DELETED_H
 
-#include "base/buf.h"
-#include "port/deleted_volume.h"
-#include "port/disk_space.h"
+#include "lib/base/buf.h"
+#include "lib/port/deleted_volume.h"
+#include "lib/port/disk_space.h"
 
 struct deleted_volume_call {
     enum deleted_volume_action action;

@@ -5,7 +5,7 @@
 #include <fcntl.h>
 
 #include "kernel-glue/abi/path.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 #define KEY_ID_FILE ".volume-key-id"
 #define SEE_HEALTH  "; keelson health says why, if this lasts"

@@ -7,7 +7,7 @@
 
 #include <stdint.h>
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 enum { FILE_COPY_CHUNK_BYTES = 128 * 1024, FILE_COPY_XATTR_BYTES = 64 * 1024 };
 

@@ -7,15 +7,15 @@
 #include <limits.h>
 #include <unistd.h>
 
-#include "base/field.h"
-#include "base/mem.h"
-#include "base/str_buffer.h"
+#include "lib/base/field.h"
+#include "lib/base/mem.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/volume/links.h"
 #include "drivers/volume/volume.h"
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
-#include "port/file.h"
-#include "port/volume_dir.h"
+#include "lib/port/file.h"
+#include "lib/port/volume_dir.h"
 
 enum { DIR_MODE = 0750, CREATE_TRIES = 5 };
 

@@ -1,6 +1,6 @@
 /*
  * The directories `pods` and `plugins` of the kubelet's directory, where storage drivers mount
- * volumes and backup tools look for them (port/volume_dir.h).
+ * volumes and backup tools look for them (lib/port/volume_dir.h).
  *
  * The pod's own volumes stay in DATA/pods, where older releases expect them. They and local volumes
  * are only shown here, as bind mounts. Nothing here follows a symbolic link or enters a mount,
@@ -9,12 +9,12 @@
 #ifndef DRIVERS_VOLUME_KUBELET_DIR_H
 #define DRIVERS_VOLUME_KUBELET_DIR_H
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 
 /* Relative, and without empty, "." and ".." components. */
 bool kubelet_dir_is_clean(const char *path);
 
-/* As the actions of port/volume_dir.h. */
+/* As the actions of lib/port/volume_dir.h. */
 int kubelet_dir_create(int top_fd, const char *path, struct str record, struct err *err) MUST_CHECK;
 int kubelet_dir_link(int top_fd, const char *path, const char *target, struct err *err) MUST_CHECK;
 /* prefix is written before each path. */

@@ -11,7 +11,7 @@
 
 #include <sys/stat.h>
 
-#include "port/runtime.h"
+#include "lib/port/runtime.h"
 
 /* Mode bit of the empty files that are made as mount points: they are not part of the payload. */
 enum { LINKS_MOUNT_POINT = S_ISVTX };

@@ -8,13 +8,13 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/volume/data_disk_dir.h"
 #include "drivers/volume/deleted.h"
 #include "drivers/volume/encryption.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/quota.h"
-#include "port/repair.h"
+#include "lib/port/repair.h"
 
 #define CLAIM_ATTRIBUTE "trusted.keelson.claim" /* pods and archives do not see it */
 

@@ -6,7 +6,7 @@
 #ifndef DRIVERS_VOLUME_LOCAL_H
 #define DRIVERS_VOLUME_LOCAL_H
 
-#include "port/runtime.h"
+#include "lib/port/runtime.h"
 
 struct local_volumes { /* DATA/volumes */
     int fd;

@@ -8,7 +8,7 @@
 
 #include <stdbool.h>
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 /* create: a missing path becomes a directory, unless a dangling link leads to it. */
 int resolve_host_path(const char *path, bool create, int *ret_fd, struct err *err) MUST_CHECK;

@@ -8,8 +8,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/mem.h"
-#include "base/str_buffer.h"
+#include "lib/base/mem.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/volume/file_copy.h"
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"

@@ -10,7 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/volume/links.h"
 #include "drivers/volume/resolve.h"
 #include "kernel-glue/abi/mount.h"

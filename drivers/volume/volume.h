@@ -8,7 +8,7 @@
 #ifndef DRIVERS_VOLUME_VOLUME_H
 #define DRIVERS_VOLUME_VOLUME_H
 
-#include "port/runtime.h"
+#include "lib/port/runtime.h"
 
 /* Makes or updates the volume below volumes_fd. *progress is incremented for each file. */
 int volume_set(int volumes_fd, const struct runtime_volume *v, uint64_t *progress, struct err *err) MUST_CHECK;

@@ -1,5 +1,5 @@
 /*
- * Output files; see port/workstation.h. Where the file system can, the file has no name until it is
+ * Output files; see lib/port/workstation.h. Where the file system can, the file has no name until it is
  * complete, so an interrupted command leaves nothing behind.
  */
 #include <errno.h>
@@ -10,10 +10,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "kernel-glue/abi/path.h"
-#include "port/crypto.h"
-#include "port/workstation.h"
+#include "lib/port/crypto.h"
+#include "lib/port/workstation.h"
 
 static int open_parent(const struct workstation_output *o, int flags)
 {

@@ -1,5 +1,5 @@
-/* See port/workstation.h. */
-#include "port/workstation.h"
+/* See lib/port/workstation.h. */
+#include "lib/port/workstation.h"
 #include "kernel-glue/abi/subprocess.h"
 
 #include <stdlib.h>

@@ -6,7 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/str.h"
+#include "lib/base/str.h"
 
 /* Number of "CAP_NET_ADMIN" (any case, with or without the prefix), or -1. */
 int caps_number(struct str name);

@@ -1,5 +1,5 @@
-/* See port/crash_signals.h. */
-#include "port/crash_signals.h"
+/* See lib/port/crash_signals.h. */
+#include "lib/port/crash_signals.h"
 
 #include <errno.h>
 #include <pthread.h>

@@ -3,7 +3,7 @@
 #ifndef KERNEL_GLUE_ABI_DEVICE_FILTER_H
 #define KERNEL_GLUE_ABI_DEVICE_FILTER_H
 
-#include "port/container.h"
+#include "lib/port/container.h"
 
 enum { DEVICE_FILTER_RULES = 1024 };
 

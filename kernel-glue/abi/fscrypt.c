@@ -8,7 +8,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "base/mem.h"
+#include "lib/base/mem.h"
 
 _Static_assert(sizeof(struct fscrypt_key_id) == FSCRYPT_KEY_IDENTIFIER_SIZE, "fscrypt.h");
 

@@ -12,8 +12,8 @@
 
 #include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/process.h"
-#include "port/container.h"
-#include "port/file.h"
+#include "lib/port/container.h"
+#include "lib/port/file.h"
 
 enum { MIB = 1024 * 1024, STACK_BYTES = 8 * MIB, TIMER_SLACK_NS = 50 * 1000 };
 

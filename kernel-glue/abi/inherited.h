@@ -5,7 +5,7 @@
 #ifndef KERNEL_GLUE_ABI_INHERITED_H
 #define KERNEL_GLUE_ABI_INHERITED_H
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 enum inherited_scope {
     /* Closed standard streams, blocked signals, an ignored SIGCHLD, and the owner's bits of the

@@ -1,12 +1,12 @@
-/* See port/machine_layout.h; the kernel's cputopology.rst and hugetlbpage.rst. */
+/* See lib/port/machine_layout.h; the kernel's cputopology.rst and hugetlbpage.rst. */
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/sysinfo.h>
 
-#include "base/str_buffer.h"
-#include "port/file.h"
-#include "port/machine_layout.h"
+#include "lib/base/str_buffer.h"
+#include "lib/port/file.h"
+#include "lib/port/machine_layout.h"
 
 #define NODE_DIR   "/sys/devices/system/node/node%u/"
 #define HUGE_PAGES "hugepages/hugepages-%lldkB/nr_hugepages"

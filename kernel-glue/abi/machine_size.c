@@ -1,5 +1,5 @@
-/* See port/machine_size.h. */
-#include "port/machine_size.h"
+/* See lib/port/machine_size.h. */
+#include "lib/port/machine_size.h"
 
 #include <unistd.h>
 

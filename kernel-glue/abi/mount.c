@@ -10,7 +10,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 
 enum { DETACH = 2 /* MNT_DETACH */, NO_FOLLOW = 8 /* UMOUNT_NOFOLLOW */ };
 enum { PROPAGATE_PRIVATE = 1 << 18, PROPAGATE_SLAVE = 1 << 19, PROPAGATE_SHARED = 1 << 20,

@@ -9,7 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/str.h"
+#include "lib/base/str.h"
 
 enum mount_attribute {
     MOUNT_READ_ONLY = 1,

@@ -2,7 +2,7 @@
 #ifndef KERNEL_GLUE_ABI_MOUNT_TABLE_H
 #define KERNEL_GLUE_ABI_MOUNT_TABLE_H
 
-#include "base/str.h"
+#include "lib/base/str.h"
 
 /* Detaches the mount at an absolute path without symbolic links, with all mounts below it. Their
  * peers elsewhere stay, such as the originals of a recursive bind mount. */

@@ -4,8 +4,8 @@
 #include <errno.h>
 #include <unistd.h>
 
-#include "base/buf.h"
-#include "port/file.h"
+#include "lib/base/buf.h"
+#include "lib/port/file.h"
 
 #define PATH "/proc/self/mountinfo"
 

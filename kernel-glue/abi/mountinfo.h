@@ -3,7 +3,7 @@
 #ifndef KERNEL_GLUE_ABI_MOUNTINFO_H
 #define KERNEL_GLUE_ABI_MOUNTINFO_H
 
-#include "base/arena.h"
+#include "lib/base/arena.h"
 
 struct mountinfo_entry {
     struct mountinfo_entry *next;      /* the line before, so later mounts come first */

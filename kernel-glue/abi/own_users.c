@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "kernel-glue/abi/caps.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 enum { MAP_BYTES = 340 * 33 + 1 }; /* the kernel's limit of lines, and their fixed width */
 

@@ -12,7 +12,7 @@
 #include <sys/stat.h>
 #include <sys/types.h>
 
-#include "base/str.h"
+#include "lib/base/str.h"
 
 /* For a variable with a descriptor or -1. Keeps errno. */
 void path_close(const int *fd);

@@ -7,7 +7,7 @@
 #include <errno.h>
 #include <fcntl.h>
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 
 enum { STACK_MAX_BYTES = 1 << 30 };
 

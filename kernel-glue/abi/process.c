@@ -15,8 +15,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
-#include "port/container.h"
+#include "lib/base/str_buffer.h"
+#include "lib/port/container.h"
 
 #ifndef MFD_EXEC /* Linux 6.3 */
 #define MFD_EXEC 0x0010U

@@ -1,5 +1,5 @@
-/* See port/process_state.h. Reads no file that needs the process's memory, which can block. */
-#include "port/process_state.h"
+/* See lib/port/process_state.h. Reads no file that needs the process's memory, which can block. */
+#include "lib/port/process_state.h"
 
 #include <dirent.h>
 #include <stdlib.h>
@@ -7,8 +7,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
-#include "port/file.h"
+#include "lib/base/str_buffer.h"
+#include "lib/port/file.h"
 
 enum { TEXT_BYTES = 4096, MS_PER_CLOCK_TICK = 10 /* USER_HZ is 100 */ };
 enum { FIELD_STATE = 3, FIELD_SESSION = 6, FIELD_UTIME = 14, FIELD_STIME = 15, FIELD_RSS = 24 };

@@ -1,5 +1,5 @@
-/* See port/process_usage.h; proc(5). */
-#include "port/process_usage.h"
+/* See lib/port/process_usage.h; proc(5). */
+#include "lib/port/process_usage.h"
 
 #include <fcntl.h>
 #include <stdlib.h>

@@ -10,8 +10,8 @@
 
 #include <stdint.h>
 
-#include "base/buf.h"
-#include "port/seccomp_profile.h"
+#include "lib/base/buf.h"
+#include "lib/port/seccomp_profile.h"
 
 /* Appends the program for a container that is bounded by these capabilities. */
 int seccomp_default_filter(uint64_t capabilities, struct buf *out) MUST_CHECK;

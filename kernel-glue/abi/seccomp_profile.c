@@ -10,7 +10,7 @@
 #include <linux/filter.h>
 #include <linux/seccomp.h>
 
-#include "base/arena.h"
+#include "lib/base/arena.h"
 #include "kernel-glue/abi/seccomp.h"
 #include "kernel-glue/abi/syscall_table.h"
 

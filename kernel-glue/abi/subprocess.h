@@ -10,7 +10,7 @@
 
 #include <sys/types.h>
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 
 enum {
     SUBPROCESS_NULL = -1,    /* /dev/null */

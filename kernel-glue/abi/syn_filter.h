@@ -2,7 +2,7 @@
 #ifndef KERNEL_GLUE_ABI_SYN_FILTER_H
 #define KERNEL_GLUE_ABI_SYN_FILTER_H
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 /* Before listen. -E_* by errno, which is left set. */
 int syn_filter_attach(int fd) MUST_CHECK;

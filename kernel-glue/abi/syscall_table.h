@@ -2,8 +2,8 @@
 #ifndef KERNEL_GLUE_ABI_SYSCALL_TABLE_H
 #define KERNEL_GLUE_ABI_SYSCALL_TABLE_H
 
-#include "base/str.h"
-#include "port/seccomp_profile.h"
+#include "lib/base/str.h"
+#include "lib/port/seccomp_profile.h"
 
 /* A call's index is its number, made small enough for an array. From SYSCALL_OWN_FIRST on are the
  * calls that only x32 or 32-bit arm has. No call has the last index. */

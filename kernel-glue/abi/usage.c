@@ -1,4 +1,4 @@
-/* See port/machine_usage.h; proc(5). */
+/* See lib/port/machine_usage.h; proc(5). */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -8,7 +8,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "port/machine_usage.h"
+#include "lib/port/machine_usage.h"
 
 enum { HEAD_BYTES = 2048, SECOND_NS = 1000000000 };
 enum { USER, NICE, SYSTEM, IDLE, IO_WAIT, IRQ, SOFT_IRQ, CPU_COLUMNS };

@@ -4,8 +4,8 @@
 #include <signal.h>
 #include <unistd.h>
 
-#include "base/log.h"
-#include "port/file.h"
+#include "lib/base/log.h"
+#include "lib/port/file.h"
 
 enum { TIMEOUT_S = 60, EXIT_HUNG = 128 + SIGALRM };
 

@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 /* Non-blocking. -E_NOT_FOUND: a machine without ACPI. */
 int button_open(int *ret_fd, struct err *err) MUST_CHECK;

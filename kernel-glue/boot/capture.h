@@ -7,7 +7,7 @@
 
 #include <sys/types.h>
 
-#include "port/net.h"
+#include "lib/port/net.h"
 
 struct capture_filter {
     const char *interface; /* "": all */

@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 int64_t clock_monotonic_ns(void);
 int64_t clock_realtime_ns(void);

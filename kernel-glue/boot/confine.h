@@ -5,8 +5,8 @@
 #ifndef KERNEL_GLUE_BOOT_CONFINE_H
 #define KERNEL_GLUE_BOOT_CONFINE_H
 
-#include "base/err.h"
-#include "port/confinement.h"
+#include "lib/base/err.h"
+#include "lib/port/confinement.h"
 
 /* For every process, confined or not: its name of at most 15 characters, no core dumps, and
  * RLIMIT_NOFILE unless that is 0. */

@@ -5,7 +5,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 enum { DISK_COMMAND_PAGE_BYTES = 512, DISK_COMMAND_SENSE_BYTES = 32 };
 

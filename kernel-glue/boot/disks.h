@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 int disks_geometry(int fd, uint64_t *ret_bytes, unsigned *ret_sector_bytes) MUST_CHECK;
 /* Makes the kernel's partition of an open disk match the table, also while others are in use. */

@@ -12,9 +12,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/log.h"
-#include "base/str_buffer.h"
-#include "port/file.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
+#include "lib/port/file.h"
 
 static void mount_one(const char *type, const char *where, unsigned long flags, const char *options)
 {

@@ -9,7 +9,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 /* The kernel's file systems, /dev/fd, and tmpfs on /run, /tmp and /dev/shm. The root is bound, moved
  * over itself and entered, since the first root file system cannot be pivoted. */

@@ -7,8 +7,8 @@
 #ifndef KERNEL_GLUE_BOOT_FILTERED_LISTENER_H
 #define KERNEL_GLUE_BOOT_FILTERED_LISTENER_H
 
-#include "base/err.h"
-#include "port/net.h"
+#include "lib/base/err.h"
+#include "lib/port/net.h"
 
 struct filtered_client {
     int link;               /* the interface's index */

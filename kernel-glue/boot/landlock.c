@@ -9,9 +9,9 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "base/sanitizer.h"
-#include "port/confinement.h"
-#include "port/file.h"
+#include "lib/base/sanitizer.h"
+#include "lib/port/confinement.h"
+#include "lib/port/file.h"
 
 /* Newer than some headers. */
 enum { FS_REFER = 1 << 13, FS_TRUNCATE = 1 << 14, FS_IOCTL_DEV = 1 << 15, SCOPE_ALL = 3 };

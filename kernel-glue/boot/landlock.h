@@ -8,7 +8,7 @@
 
 #include <stdbool.h>
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 /* It needs Linux 5.19: before, no file could be moved between directories. */
 bool landlock_is_available(void);

@@ -14,10 +14,10 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "base/log.h"
-#include "base/str.h"
-#include "base/str_buffer.h"
-#include "port/file.h"
+#include "lib/base/log.h"
+#include "lib/base/str.h"
+#include "lib/base/str_buffer.h"
+#include "lib/port/file.h"
 
 enum { WATCHDOGS_MAX = 8 };
 

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 enum watchdog_kind { WATCHDOG_FIRST, WATCHDOG_HARDWARE, WATCHDOG_SOFTWARE };
 /* A watchdog, armed with this timeout; -1: none. */

@@ -10,7 +10,7 @@
 #include <linux/ethtool.h>
 #include <linux/sockios.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 
 /* The kernel keeps features in 64 bits, and passes them in blocks of 32. */
 enum { FEATURES = 64, BLOCKS = 2, BLOCK_BITS = 32 };

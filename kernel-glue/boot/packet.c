@@ -11,7 +11,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 
 enum { DHCP_CLIENT = 68, ICMPV6 = 58, SOLICITATION = 135, ADVERTISEMENT = 136, WHOLE = 0x40000 };
 

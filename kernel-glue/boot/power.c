@@ -10,8 +10,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/log.h"
-#include "port/file.h"
+#include "lib/base/log.h"
+#include "lib/port/file.h"
 
 enum { POLL_MS = 10, PROGRESS_MS = 500, KILL_PATIENCE_MS = 2000, ALL_CHILDREN = -1 };
 

@@ -8,8 +8,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "base/log.h"
-#include "base/str_buffer.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 
 void service_watchdog_feed(void)
 {

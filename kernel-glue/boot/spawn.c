@@ -10,8 +10,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "base/mem.h"
-#include "port/file.h"
+#include "lib/base/mem.h"
+#include "lib/port/file.h"
 
 static void child_put(const char *path, const char *text)
 {

@@ -7,7 +7,7 @@
 #ifndef KERNEL_GLUE_BOOT_SYSCALL_FILTER_H
 #define KERNEL_GLUE_BOOT_SYSCALL_FILTER_H
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 /* groups: enum syscall_group. The process must have one thread, and no_new_privs. */
 int syscall_filter_apply(unsigned groups, struct err *err) MUST_CHECK;

@@ -5,9 +5,9 @@
 #include <termios.h>
 #include <unistd.h>
 
-#include "base/str.h"
-#include "base/str_buffer.h"
-#include "port/file.h"
+#include "lib/base/str.h"
+#include "lib/base/str_buffer.h"
+#include "lib/port/file.h"
 
 size_t terminals_list(char ret_names[TERMINALS_MAX][TERMINAL_NAME_BYTES])
 {

@@ -8,8 +8,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "base/str.h"
-#include "base/str_buffer.h"
+#include "lib/base/str.h"
+#include "lib/base/str_buffer.h"
 
 enum { EVENTS_PER_CALL = 64 };
 

@@ -10,7 +10,7 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "kernel-glue/boot/disks.h"
 
 enum { BLOCK = 4096, DEVICE_PATH = 32 };

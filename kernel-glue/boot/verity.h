@@ -4,7 +4,7 @@
 
 #include <stdint.h>
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 struct verity_image {
     const char *path; /* blocks of 4,096 bytes; the SHA-256 tree follows them, without salt */

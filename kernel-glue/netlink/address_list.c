@@ -6,7 +6,7 @@
 #include <linux/rtnetlink.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "kernel-glue/netlink/netlink.h"
 
 enum { REQUEST_BYTES = 256, LIST_MAX_BYTES = 16 * 1024 * 1024 };

@@ -2,8 +2,8 @@
 #ifndef KERNEL_GLUE_NETLINK_ADDRESS_LIST_H
 #define KERNEL_GLUE_NETLINK_ADDRESS_LIST_H
 
-#include "base/buf.h"
-#include "port/host_address.h"
+#include "lib/base/buf.h"
+#include "lib/port/host_address.h"
 
 struct address_list {
     struct buf entries; /* in the kernel's order */

@@ -2,8 +2,8 @@
 #ifndef KERNEL_GLUE_NETLINK_CONNTRACK_H
 #define KERNEL_GLUE_NETLINK_CONNTRACK_H
 
-#include "base/err.h"
-#include "port/net.h"
+#include "lib/base/err.h"
+#include "lib/port/net.h"
 
 struct conntrack_flow {
     uint8_t protocol;

@@ -6,8 +6,8 @@
 #ifndef KERNEL_GLUE_NETLINK_FORWARD_TRACE_H
 #define KERNEL_GLUE_NETLINK_FORWARD_TRACE_H
 
-#include "base/err.h"
-#include "port/net.h"
+#include "lib/base/err.h"
+#include "lib/port/net.h"
 
 enum { TRACE_NAME_BYTES = 64, TRACE_JUMPS = 32, TRACE_STEPS = 100000 };
 

@@ -5,8 +5,8 @@
 #ifndef KERNEL_GLUE_NETLINK_IPVS_H
 #define KERNEL_GLUE_NETLINK_IPVS_H
 
-#include "base/buf.h"
-#include "port/net.h"
+#include "lib/base/buf.h"
+#include "lib/port/net.h"
 
 struct ipvs { /* all zero at first; the first call opens it */
     int fd;

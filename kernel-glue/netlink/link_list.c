@@ -7,9 +7,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "kernel-glue/netlink/netlink.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 enum { REQUEST_BYTES = 256, EVENT_BYTES = 8192, EVENTS_PER_CALL = 64 };
 /* IFF_UP, IFF_LOWER_UP and ARPHRD_ETHER, whose headers clash with libc's. */

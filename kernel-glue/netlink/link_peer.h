@@ -2,7 +2,7 @@
 #ifndef KERNEL_GLUE_NETLINK_LINK_PEER_H
 #define KERNEL_GLUE_NETLINK_LINK_PEER_H
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 struct link_peer {
     int index;

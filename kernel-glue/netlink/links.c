@@ -13,7 +13,7 @@
 #include <linux/neighbour.h>
 #include <linux/rtnetlink.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "kernel-glue/netlink/netlink.h"
 
 enum { REQUEST_BYTES = 1024, ACK = NLM_F_REQUEST | NLM_F_ACK };

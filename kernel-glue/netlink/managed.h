@@ -5,8 +5,8 @@
 #ifndef KERNEL_GLUE_NETLINK_MANAGED_H
 #define KERNEL_GLUE_NETLINK_MANAGED_H
 
-#include "base/err.h"
-#include "port/net_prefix.h"
+#include "lib/base/err.h"
+#include "lib/port/net_prefix.h"
 
 struct managed_entry {
     int index; /* of the link */

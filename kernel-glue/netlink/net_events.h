@@ -3,8 +3,8 @@
 #ifndef KERNEL_GLUE_NETLINK_NET_EVENTS_H
 #define KERNEL_GLUE_NETLINK_NET_EVENTS_H
 
-#include "base/err.h"
-#include "port/net_prefix.h"
+#include "lib/base/err.h"
+#include "lib/port/net_prefix.h"
 
 enum net_event_kind {
     NET_EVENT_LINK, /* added, changed or removed */

@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 
 enum { NETLINK_ROUTE_FAMILY = 0, NETLINK_NETFILTER_FAMILY = 12 };
 

@@ -9,7 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 
 enum { NFT_VERDICT = -1, NFT_MEMBER = -2 };
 enum { NFT_BRIDGE = 7, NFT_NAME_BYTES = 96 };

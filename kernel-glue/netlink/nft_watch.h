@@ -5,7 +5,7 @@
 #ifndef KERNEL_GLUE_NETLINK_NFT_WATCH_H
 #define KERNEL_GLUE_NETLINK_NFT_WATCH_H
 
-#include "base/str.h"
+#include "lib/base/str.h"
 
 /* family: 4, 6, NFT_BRIDGE, or 0 for any other. */
 typedef void nft_changed_fn(void *ctx, uint8_t family, const char *table);

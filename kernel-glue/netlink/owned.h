@@ -4,7 +4,7 @@
 #define KERNEL_GLUE_NETLINK_OWNED_H
 
 #include "kernel-glue/netlink/route.h"
-#include "port/net_prefix.h"
+#include "lib/port/net_prefix.h"
 
 enum { OWNED_PROTOCOL = 107 }; /* a number that neither iproute2 nor a routing daemon uses */
 enum { OWNED_METRIC = 700, OWNED_LEARNED_METRIC = 710 }; /* nobody's default */

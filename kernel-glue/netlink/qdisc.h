@@ -4,7 +4,7 @@
 
 #include <stdint.h>
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 /* A token bucket on what the link sends. It holds a tenth of a second, at least 32 KiB. */
 int qdisc_limit(int fd, int index, uint64_t bytes_per_s, struct err *err) MUST_CHECK;

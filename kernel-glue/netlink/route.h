@@ -6,7 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/err.h"
+#include "lib/base/err.h"
 
 /* family: 4 or 6; ip: 4 or 16 bytes in network order. */
 struct route_ip {

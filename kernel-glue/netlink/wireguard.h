@@ -2,8 +2,8 @@
 #ifndef KERNEL_GLUE_NETLINK_WIREGUARD_H
 #define KERNEL_GLUE_NETLINK_WIREGUARD_H
 
-#include "base/buf.h"
-#include "port/tunnel.h"
+#include "lib/base/buf.h"
+#include "lib/port/tunnel.h"
 
 struct wireguard {
     int fd;

@@ -30,15 +30,15 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "client/https.h"
-#include "codec/yaml/yaml.h"
+#include "kube/client/https.h"
+#include "lib/codec/yaml/yaml.h"
 #include "drivers/loop/epoll.h"
 #include "drivers/net/socket/socket.h"
 #include "drivers/tls/openssl/allocator.h"
-#include "port/crypto.h"
-#include "port/file.h"
-#include "wire/conn.h"
-#include "wire/http/http1.h"
+#include "lib/port/crypto.h"
+#include "lib/port/file.h"
+#include "lib/net/conn.h"
+#include "lib/net/http/http1.h"
 
 enum { MAX_SAMPLES = 4 * 1000 * 1000, OBJECT_BYTES = 1000, OBJECTS = 1000, TEXT = 65536, OPENING = 16, BURST_CLIENTS = 8 };
 enum { ROUND_MS = 2000, PATIENCE_S = 900, BIND_CLIENTS = 64, BIND_WATCHES_MAX = 100, QUIET_EVENTS = 20, BURST_EVENTS = 40, EVENTS_MAX = QUIET_EVENTS + BURST_EVENTS };

@@ -22,10 +22,10 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "codec/protowire.h"
+#include "lib/codec/protowire.h"
 #include "drivers/loop/epoll.h"
 #include "drivers/net/socket/socket.h"
-#include "wire/conn.h"
+#include "lib/net/conn.h"
 
 enum {
     LINKS = 100, CLIENTS = 1000, ADDRESSES = 9, FILLERS = 256, VALUE = 256, KEYS = 10000, ROUND_MS = 3000,

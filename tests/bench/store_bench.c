@@ -14,9 +14,9 @@
 #include <unistd.h>
 
 #include "drivers/loop/epoll.h"
-#include "port/disk_dir.h"
-#include "store/disk/seal.h"
-#include "store/store.h"
+#include "lib/port/disk_dir.h"
+#include "controlplane/store/disk/seal.h"
+#include "controlplane/store/store.h"
 
 enum { VALUE = 1024, RUN_MS = 2000, SAMPLES_MAX = 200 * 1000, KEYS = 20 * 1000 };
 

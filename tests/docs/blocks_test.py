@@ -48,7 +48,7 @@ def common_searches_find_a_heading() -> None:
 
 
 def the_readme_names_the_served_kubernetes_version() -> None:
-    minor = re.findall(r'KUBERNETES_MINOR "(\d+)"', (pages.TOP / "core/base/kubernetes.h").read_text())[0]
+    minor = re.findall(r'KUBERNETES_MINOR "(\d+)"', (pages.TOP / "core/lib/base/kubernetes.h").read_text())[0]
     assert f"**Kubernetes version:** 1.{minor}." in (pages.TOP / "README.md").read_text(), f"1.{minor} is served"
 
 

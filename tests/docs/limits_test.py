@@ -2,7 +2,7 @@
 """docs/reference/limits.md states the limits that the code has.
 
 Each row of its tables has a comment `<!-- FILE: VALUE, VALUE; FILE: VALUE -->`. A value is an expression of that
-file's constants and those of core/base/limits.h, or a quoted piece of its text. The row must
+file's constants and those of core/lib/base/limits.h, or a quoted piece of its text. The row must
 show each value, or each number of the piece."""
 
 import re
@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[2]
-SHARED = (TOP / "core/base/limits.h").read_text()
+SHARED = (TOP / "core/lib/base/limits.h").read_text()
 UNITS = {"KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30, "s": 1000, "min": 60000, "h": 3600000}
 
 
@@ -67,8 +67,8 @@ def main() -> int:
     lines = (TOP / "docs/reference/limits.md").read_text().split("\n")
     rows = [line for line, following in zip(lines, lines[1:])
             if line.startswith("|") and not line.startswith("| ---") and not following.startswith("| ---")]
-    wrong = ["| Body | 4 MiB <!-- core/base/limits.h: LIMIT_BODY_BYTES --> |", "| Body | 3 MiB |",
-             "| Body | 3 MiB <!-- core/base/limits.h: LIMIT_GONE --> |"]
+    wrong = ["| Body | 4 MiB <!-- core/lib/base/limits.h: LIMIT_BODY_BYTES --> |", "| Body | 3 MiB |",
+             "| Body | 3 MiB <!-- core/lib/base/limits.h: LIMIT_GONE --> |"]
     good = report("a wrong row is noticed", [row for row in wrong if not problems(row)])
     found = [f"{row.split('|')[1].strip()}: {problem}" for row in rows for problem in problems(row)]
     return 0 if report(f"{len(rows)} limits agree with the code", found if rows else ["no rows"]) and good else 1

@@ -12,7 +12,7 @@
 
 #include <stdlib.h>
 
-#include "api/object.h"
+#include "controlplane/api/object.h"
 
 enum { NODES = 3, HANDLES = 3, EXCLUSIVE_HANDLES = 2, CLAIMS = 4, POD_SLOTS = 5, STEPS = 3000 };
 

@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "../unit/store/sim_node.c"
+#include "tests/unit/controlplane/store/sim_node.c"
 
 struct world world;
 

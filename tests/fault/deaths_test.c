@@ -15,7 +15,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/assert.h"
+#include "lib/base/assert.h"
 #include "drivers/netif/netif.h"
 #include "drivers/rules/policy.h"
 #include "drivers/rules/rules.h"

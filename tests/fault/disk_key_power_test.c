@@ -13,10 +13,10 @@
 
 #include "tests/lib/tree.h"
 
-#include "base/log.h"
+#include "lib/base/log.h"
 #include "kernel-glue/abi/path.h"
-#include "keys/volume_key.h"
-#include "port/file.h"
+#include "controlplane/keys/volume_key.h"
+#include "lib/port/file.h"
 
 #define OLD "the old passphrase"
 #define NEW "the new passphrase"

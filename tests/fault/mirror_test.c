@@ -11,12 +11,12 @@
 #include <cmocka.h>
 
 #include "drivers/net/socket/socket.h"
-#include "etcd_api/etcd.h"
-#include "etcd_api/space.h"
-#include "etcd_store/mirror.h"
+#include "controlplane/etcd_api/etcd.h"
+#include "controlplane/etcd_api/space.h"
+#include "controlplane/external_etcd/mirror.h"
 #include "tests/unit/drivers/steady_poll.h"
-#include "tests/unit/store/sim_disk.c"
-#include "wire/dns.h"
+#include "tests/unit/controlplane/store/sim_disk.c"
+#include "lib/net/dns.h"
 
 struct plane {
     struct world *world;

@@ -12,9 +12,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "base/arena.h"
-#include "base/mem.h"
-#include "base/mem_cache.h"
+#include "lib/base/arena.h"
+#include "lib/base/mem.h"
+#include "lib/base/mem_cache.h"
 
 size_t strlcpy(char *to, const char *from, size_t n); /* the linter's libc may lack it */
 

@@ -8,8 +8,8 @@
 #include <sys/wait.h>
 
 #include "kernel-glue/abi/subprocess.h"
-#include "loop/loop.h"
-#include "port/crypto.h"
+#include "lib/loop/loop.h"
+#include "lib/port/crypto.h"
 #include "tests/lib/needs.h"
 #include "tests/unit/drivers/steady_poll.h"
 

@@ -1,14 +1,14 @@
-/* A sanitized build reports planted errors, each made by a child process. Needs only core/base. */
+/* A sanitized build reports planted errors, each made by a child process. Needs only core/lib/base. */
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/arena.h"
-#include "base/assert.h"
-#include "base/buf.h"
-#include "base/slab.h"
+#include "lib/base/arena.h"
+#include "lib/base/assert.h"
+#include "lib/base/buf.h"
+#include "lib/base/slab.h"
 
 enum { CAP_BYTES = 4096 };
 

@@ -14,9 +14,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/prng.h"
-#include "port/disk_dir.h"
-#include "store/store.h"
+#include "lib/base/prng.h"
+#include "lib/port/disk_dir.h"
+#include "controlplane/store/store.h"
 #include "tests/unit/drivers/steady_poll.h"
 
 enum { KEYS = 64, IN_FLIGHT = 32 };

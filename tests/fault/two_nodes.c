@@ -8,7 +8,7 @@
 #include <sys/time.h>
 #include <unistd.h>
 
-#include "base/assert.h"
+#include "lib/base/assert.h"
 #include "drivers/netif/netif.h"
 #include "drivers/rules/rules.h"
 #include "tests/lib/waiting.h"

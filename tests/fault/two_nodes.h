@@ -3,8 +3,8 @@
 #ifndef TESTS_FAULT_TWO_NODES_H
 #define TESTS_FAULT_TWO_NODES_H
 
-#include "port/rules.h"
-#include "port/runtime.h"
+#include "lib/port/rules.h"
+#include "lib/port/runtime.h"
 
 #define IP "/usr/bin/ip" /* busybox's shell would take its own */
 enum space { NODE, PEER, POD, PEERS_POD, NEW_POD, SPACES };

@@ -11,7 +11,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/assert.h"
+#include "lib/base/assert.h"
 #include "tests/lib/waiting.h"
 
 enum { CPU_LIMIT_S = 15 };

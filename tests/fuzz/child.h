@@ -3,7 +3,7 @@
 #ifndef TESTS_FUZZ_CHILD_H
 #define TESTS_FUZZ_CHILD_H
 
-#include "base/str.h"
+#include "lib/base/str.h"
 
 /* False if the child crashed, or was stopped as an endless loop. */
 bool child_run(void (*run)(struct str input), struct str input) MUST_CHECK;

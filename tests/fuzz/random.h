@@ -1,8 +1,8 @@
-/* Where port/crypto.h takes random bytes from in this program. */
+/* Where lib/port/crypto.h takes random bytes from in this program. */
 #ifndef TESTS_FUZZ_RANDOM_H
 #define TESTS_FUZZ_RANDOM_H
 
-#include "base/prng.h"
+#include "lib/base/prng.h"
 
 extern struct prng *simulated_prng;
 

@@ -3,9 +3,9 @@
 
 #include <stdlib.h>
 
-#include "base/assert.h"
-#include "base/log.h"
-#include "base/mem.h"
+#include "lib/base/assert.h"
+#include "lib/base/log.h"
+#include "lib/base/mem.h"
 #include "tests/fuzz/random.h"
 
 enum { SEED = 1, TURNS_MAX = 100000 };

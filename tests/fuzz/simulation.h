@@ -3,8 +3,8 @@
 #ifndef TESTS_FUZZ_SIMULATION_H
 #define TESTS_FUZZ_SIMULATION_H
 
-#include "base/prng.h"
-#include "loop/loop.h"
+#include "lib/base/prng.h"
+#include "lib/loop/loop.h"
 #include "tests/sim/world/streams.h"
 
 struct simulation {

@@ -17,7 +17,7 @@ def read(*path):
 def resources():
     """Group version -> resource -> {verbs, subresources}, as the facts table has them."""
     found = {}
-    for line in (read("core", "schema", "kubernetes-api.tsv") + read("core", "schema", "metrics-api.tsv")).splitlines():
+    for line in (read("core/kube/schema", "kubernetes-api.tsv") + read("core/kube/schema", "metrics-api.tsv")).splitlines():
         if line.startswith("R\t"):
             _, group, version, name, kind, scope, verbs = line.split("\t")
             group = "" if group == "-" else group

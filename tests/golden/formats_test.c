@@ -16,8 +16,8 @@
 
 #include <cmocka.h>
 
-#include "codec/yaml/yaml.h"
-#include "schema/protobuf/protobuf.h"
+#include "lib/codec/yaml/yaml.h"
+#include "kube/schema/protobuf/protobuf.h"
 
 /* image/prerequisites test fetches them. */
 #define TESTDATA "build/tools/api-objects/"

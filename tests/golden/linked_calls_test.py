@@ -3,7 +3,7 @@
 
 It follows the relocations of the built objects from each entry point to the functions of libc, and
 compares their system calls with docs/security/confinement.md. When it fails, give the process the
-group in core/link/role_rights.c and on that page, or say in UNUSED why the call cannot happen."""
+group in core/lib/ipc/role_rights.c and on that page, or say in UNUSED why the call cannot happen."""
 
 import glob
 import os
@@ -69,7 +69,7 @@ BY_CALLER = {
                "send_syn": "socket(TCP)"},
     "ioctl": {"card_facts": "ioctl(read-interface)"},
 }
-# Calls through port/net.h leave no relocation, so they are found in the source.
+# Calls through lib/port/net.h leave no relocation, so they are found in the source.
 NET_OPERATIONS = {"accept": ["accept4"], "connect": ["socket(TCP)", "connect"], "listen": ["socket(TCP)", "bind", "listen"],
                   "udp_open": ["socket(UDP)", "bind"]}
 # OpenSSL links code for configuration files and certificate directories, and BearSSL for /dev/urandom. Keelson needs neither.
@@ -127,7 +127,7 @@ class Program:
         for path in confinement.TOP.glob("core/**/*.c"):
             text = path.read_text()
             for call in re.finditer(rf"net(?:\.|->)ops->({'|'.join(NET_OPERATIONS)})\(", text):
-                place = f"core_{path.relative_to(confinement.TOP).parts[1]}.a", f"{path.stem}.o"
+                place = f"core_{path.relative_to(confinement.TOP).parts[2]}.a", f"{path.stem}.o"
                 name = re.findall(r"^\w[^(\n]*?(\w+)\(", text[:call.start()], re.MULTILINE)[-1]
                 found.setdefault((*place, name if (*place, name) in functions else ""), set()).update(NET_OPERATIONS[call[1]])
         return found

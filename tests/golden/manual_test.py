@@ -102,7 +102,7 @@ def every_flag_is_described(w):
 
 def every_role_is_described(w):
     """In the table of docs/internals/architecture.md; fronts after the first are one row's business."""
-    with open(os.path.join(TOP, "core", "link", "role.c")) as f, open(os.path.join(TOP, "docs", "internals", "architecture.md")) as page:
+    with open(os.path.join(TOP, "core/lib/ipc/role.c")) as f, open(os.path.join(TOP, "docs", "internals", "architecture.md")) as page:
         known, text = set(re.findall(r'(?:\.name = |FRONT\()"([a-z]+)"', f.read())), page.read()
     described = set(re.findall(r"^\| `([a-z]+)`.* \| .* \| .* \| .* \|$", text, re.M))
     expect(len(known) > 10 and described == known, f"not in the page: {sorted(known - described)}; not in the program: {sorted(described - known)}")

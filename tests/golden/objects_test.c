@@ -12,8 +12,8 @@
 
 #include <cmocka.h>
 
-#include "codec/yaml/yaml.h"
-#include "schema/printers/printers.h"
+#include "lib/codec/yaml/yaml.h"
+#include "kube/schema/printers/printers.h"
 
 #define FOLDER "tests/golden/objects/"
 

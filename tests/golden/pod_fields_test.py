@@ -21,7 +21,7 @@ Every field of a pod works or is rejected by name, except where its row says oth
 
 
 def fields_of(kind: str) -> list[str]:
-    table = (TOP / "core" / "schema" / "kubernetes-api.tsv").read_text()
+    table = (TOP / "core/kube/schema/kubernetes-api.tsv").read_text()
     return re.findall(r"^F\t(\w+)", table.split(f"\nT\tio.k8s.api.core.v1.{kind}\n")[1].split("\nT\t")[0], re.M)
 
 

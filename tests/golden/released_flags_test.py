@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The command-line flags of released versions still work, enumerated values are case-insensitive, and
 the source reads no configuration key by a former name. For the effect of former keys, see
-tests/unit/config/released_keys_test.c. released_flags/ lists the commands, flags and configuration keys of each release
+tests/unit/machine/config/released_keys_test.c. released_flags/ lists the commands, flags and configuration keys of each release
 from 0.2.0 on. To add one:  KEELSON=ITS_PROGRAM released_flags_test.py --write VERSION"""
 
 import os
@@ -118,10 +118,10 @@ def no_command_flag_or_key_is_removed(_: str) -> None:
 
 def new_keys_wait_for_the_stored_format(_):
     released = {line for path in RELEASES.iterdir() for line in path.read_text().splitlines()}
-    listed = re.findall(r'\{"(\S+)", .format = \d+\}', Path(TOP, "core/config/config_format.c").read_text())
+    listed = re.findall(r'\{"(\S+)", .format = \d+\}', Path(TOP, "core/machine/config/config_format.c").read_text())
     missing = [line for line in interface() - released
                if line.startswith("key ") and not any(f"{line}.".startswith(f"key {path}.") for path in listed)]
-    expect(not missing, f"add to core/config/config_format.c: {missing}")
+    expect(not missing, f"add to core/machine/config/config_format.c: {missing}")
 
 
 if __name__ == "__main__":

@@ -29,7 +29,7 @@ def check_citation(name: str, pattern: str, file: str, text: str) -> None:
 
 
 def the_lists_are_for_the_served_version() -> None:
-    minor = re.findall(r'define KUBERNETES_MINOR "(\d+)"', (TOP / "core/base/kubernetes.h").read_text())[0]
+    minor = re.findall(r'define KUBERNETES_MINOR "(\d+)"', (TOP / "core/lib/base/kubernetes.h").read_text())[0]
     for path in GATES, ADVISORIES:
         assert path.read_text().startswith(f"# Kubernetes 1.{minor}\n"), f"update {path.name} for 1.{minor}: see docs/internals/hacking.md"
 
@@ -44,7 +44,7 @@ def each_gate_has_a_test_or_a_documented_difference() -> None:
 
 
 def the_schema_accepts_the_fields_of_implemented_gates() -> None:
-    off = re.findall(r"^O\t(\S+)", (TOP / "core/schema/kubernetes-api.tsv").read_text(), re.M)
+    off = re.findall(r"^O\t(\S+)", (TOP / "core/kube/schema/kubernetes-api.tsv").read_text(), re.M)
     for gate, _, state, *_ in rows(GATES, 6):
         assert state not in ("yes", "partial") or gate not in off, f"{gate}: remove its O line from kubernetes-api.tsv"
 

@@ -2,7 +2,7 @@
 #ifndef TESTS_LIB_ALLOCATIONS_H
 #define TESTS_LIB_ALLOCATIONS_H
 
-#include "base/mem.h"
+#include "lib/base/mem.h"
 
 enum { ALLOCATIONS_MOST = 50000 };
 

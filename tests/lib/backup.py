@@ -1,4 +1,4 @@
-"""Backups as core/store/backup/backup.h describes them, read by other means: with Python's and OpenSSL's."""
+"""Backups as core/controlplane/store/backup/backup.h describes them, read by other means: with Python's and OpenSSL's."""
 
 import functools
 import hashlib

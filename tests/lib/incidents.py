@@ -1,6 +1,6 @@
 """Fails a test when a process of Keelson crashes, fails, keeps restarting or makes a system call that
 its filter denies, or when the API rejects a write of one of Keelson's own components as invalid.
-A planned restart (core/link/role_exit.h) is no incident, unless its cause is a change of the machine's
+A planned restart (core/lib/ipc/role_exit.h) is no incident, unless its cause is a change of the machine's
 address or name, which only a test can bring about.
 
 A test needs no code for this. Importing the module (cluster.py and steps.py do) wraps
@@ -29,13 +29,13 @@ import threading
 from typing import Any, Iterator
 
 PATTERN = re.compile("|".join([
-    r"\berror [\w-]+: .*(was killed by signal|ended with status) \d+",  # core/base/exit_log.h
-    r"\berror [\w-]+: \w+ keeps requesting restarts",  # core/init/supervisor.c
+    r"\berror [\w-]+: .*(was killed by signal|ended with status) \d+",  # core/lib/base/exit_log.h
+    r"\berror [\w-]+: \w+ keeps requesting restarts",  # core/machine/init/supervisor.c
     r"\binfo [\w-]+: (?!keys )\w+ exited and is restarted$",  # up to 0.3.0, also after some failures
     r"\binfo [\w-]+: \w+ exited and is restarted: (the machine's address|another machine has)",
     r"\berror [\w-]+: (assertion failed at |start of \w+: |the shim of pod .* (exited|is stuck))",
     r"\berror [\w-]+: system call \S+ is not allowed",  # kernel-glue/boot/syscall_filter.c
-    r"\berror [\w-]+: the API rejected .* as invalid",  # core/client/client.c
+    r"\berror [\w-]+: the API rejected .* as invalid",  # core/kube/client/client.c
     r"ERROR: \w+Sanitizer|:\d+:\d+: runtime error: ",
     r"\] (Kernel panic|Oops:|BUG: (unable|kernel)|kernel BUG at)",
     r"keelson\.service: Main process exited",  # systemd

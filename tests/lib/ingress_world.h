@@ -5,9 +5,9 @@
 
 #include <stdlib.h>
 
-#include "base/str_buffer.h"
-#include "ingress/ingress_int.h"
-#include "port/machine_report.h"
+#include "lib/base/str_buffer.h"
+#include "node/ingress/ingress_int.h"
+#include "lib/port/machine_report.h"
 
 #define SITES   "\"sites\":[{\"port\":80}],"
 #define BACKEND "\"backends\":[{\"service\":\"s\"}]"

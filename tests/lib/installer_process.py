@@ -1,4 +1,4 @@
-"""The process `installer` on the host, with this module as its PID 1 (core/link/start_msg.h). It writes no disk."""
+"""The process `installer` on the host, with this module as its PID 1 (core/lib/ipc/start_msg.h). It writes no disk."""
 
 import dataclasses
 import json
@@ -23,8 +23,8 @@ def enumerators(header: str, first: str, start: int) -> dict[str, int]:
     return {name: n for n, name in enumerate(re.findall(r"[A-Z]\w+", text[text.index(first):].partition("}")[0]), start)}
 
 
-MSG = enumerators("core/link/start_msg.h", "MSG_START", 1)
-TAG = enumerators("core/link/start_msg.h", "TAG_PEER", 1)
+MSG = enumerators("core/lib/ipc/start_msg.h", "MSG_START", 1)
+TAG = enumerators("core/lib/ipc/start_msg.h", "TAG_PEER", 1)
 DISK = {"model": "", "serial": "", "usable": True, "hasData": False, "content": "empty"}
 MACHINE: dict[str, Any] = {
     "hardware": {"manufacturer": "Example", "product": "Mini PC", "memoryBytes": 8 << 20, "cpu": {"threads": 4}},

@@ -24,7 +24,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#include "base/assert.h"
+#include "lib/base/assert.h"
 
 enum need {
     NEED_NET_NAMESPACE = 1 << 0,

@@ -13,7 +13,7 @@ NOWHERE = "127.0.0.1:9"  # nothing listens there in a node's namespace, so each 
 def secret_keys() -> set[str]:
     """Those that the key table marks as secret or sensitive."""
     keys = set()
-    for source in (TOP / "core/config").glob("*.[ch]"):
+    for source in (TOP / "core/machine/config").glob("*.[ch]"):
         text = source.read_text()
         for mark in re.finditer(r"\.secret = |\.sensitive = true", text):
             keys.add(re.findall(r'\{"([^"]*)",', text[:mark.start()])[-1].split("[")[0])

@@ -18,8 +18,8 @@ import arm64
 TOP = Path(__file__).resolve().parents[2]
 BUILD = Path(os.environ.get("BUILD", TOP / "build")).resolve()
 KERNEL = Path(os.environ.get("KEELSON_DEPS", TOP / "build/deps")) / ("kernel-" + os.environ.get("KERNEL", "debian"))
-VERSION_BYTES = 64  # core/base/version.h
-KERNEL_MAX_BYTES = 46 << 20  # core/release/manifest.h
+VERSION_BYTES = 64  # core/lib/base/version.h
+KERNEL_MAX_BYTES = 46 << 20  # core/lib/release/manifest.h
 BIOS_SECTION_BYTES = 256 << 10  # image/uki.sh
 UNUSED_MODULES = ("drivers/gpu drivers/net/ethernet drivers/net/usb drivers/scsi drivers/usb arch/x86/kvm "
                   "fs/ceph fs/nfs fs/smb fs/xfs net/ceph net/sctp net/sunrpc").split()

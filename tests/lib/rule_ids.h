@@ -1,9 +1,9 @@
-/* For tests that write service rules without the proxy, which assigns their IDs (port/rules.h). */
+/* For tests that write service rules without the proxy, which assigns their IDs (lib/port/rules.h). */
 #ifndef TESTS_LIB_RULE_IDS_H
 #define TESTS_LIB_RULE_IDS_H
 
-#include "base/assert.h"
-#include "port/rules.h"
+#include "lib/base/assert.h"
+#include "lib/port/rules.h"
 
 /* A rule without an affinity ID gets IDs of its own, which follow from its address and port. The
  * result is valid until the next call. */

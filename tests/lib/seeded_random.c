@@ -10,8 +10,8 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "base/assert.h"
-#include "base/prng.h"
+#include "lib/base/assert.h"
+#include "lib/base/prng.h"
 
 ssize_t seeded_getrandom(void *p, size_t n, unsigned flags) __asm__("__wrap_getrandom");
 /* Seeding OpenSSL's own generator is not enough: it mixes in addresses, and reseeds by the clock.

@@ -4,7 +4,7 @@
 
 #include <stdio.h>
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 
 struct tar_make {
     const char *name;

@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "codec/yaml/yaml.h"
+#include "lib/codec/yaml/yaml.h"
 
 static struct arena arena;
 static struct err err;

@@ -1,31 +1,33 @@
 # Reads core/LAYERS. With out=make prints `allowed_FOLDER := …` lines for the Makefile, else
-# `FOLDER ALLOWED` lines. Every folder may use itself.
-/^rank:/ {
-    sub(/^rank:/, "")
-    groups = split($0, group, "<")
-    for (i = 1; i <= groups; i++) {
-        n = split(group[i], folder, " ")
-        for (j = 1; j <= n; j++) emit(folder[j], below)
-        below = below " " group[i]
-        for (j = 1; j <= n; j++) upto[folder[j]] = below
-        if (i == groups - 1) allowed_last = below
-    }
-    top = group[groups]
+# `FOLDER ALLOWED` lines. A folder is GROUP/NAME, and may use itself.
+/^groups:/ {
+    for (i = 2; i <= NF; i++)
+        if ($i == "<") level++
+        else level_of[$i] = level + 0
 }
-/^on [a-z]+:/ {
-    base = $2
-    sub(/:$/, "", base)
-    sub(/^[^:]*:/, "")
-    n = split($0, folder, " ")
-    for (j = 1; j <= n; j++) { emit(folder[j], upto[base]); side = side " " folder[j] }
+/^rank:/ {
+    for (i = 2; i <= NF; i++) emit($i, below)
+    for (i = 2; i <= NF; i++) below = below " " $i
+    for (i = 2; i <= NF; i++) upto[$i] = below
+    top = $2
+}
+/^on [a-z_\/]+:/ {
+    sub(/:$/, "", $2)
+    for (i = 3; i <= NF; i++) { emit($i, upto[$2]); side = side " " $i }
 }
 function emit(name, list) { names[++count] = name; lists[name] = list }
+function group(folder) { sub(/\/.*/, "", folder); return folder }
 END {
-    gsub(/ /, "", top)
-    lists[top] = lists[top] " " side
+    lists[top] = lists[top] side
     for (i = 1; i <= count; i++) {
-        line = names[i] " " lists[names[i]]
-        gsub(/ +/, " ", line)
+        line = names[i]
+        own = group(line)
+        if (!(own in level_of)) continue
+        n = split(lists[names[i]], used, " ")
+        for (j = 1; j <= n; j++) {
+            other = group(used[j])
+            if (other == own || (other in level_of && level_of[other] < level_of[own])) line = line " " used[j]
+        }
         print (out == "make" ? "allowed_" names[i] " := " line : names[i] " " line)
     }
 }

@@ -7,25 +7,25 @@ BEGIN {
         known[word[1]] = 1
         for (i = 2; i <= n; i++) may[word[1], word[i]] = 1
     }
-    n = split("port loop codec base", word, " ")
+    n = split("lib/port lib/loop lib/codec lib/base", word, " ")
     for (i = 1; i <= n; i++) driver_may[word[i]] = 1
     only["openssl/"] = only["mbedtls/"] = only["psa/"] = only["bearssl"] = only["lwip/"] = only["netif/"] = "drivers"
-    only["zlib.h"] = only["zstd"] = only["yaml.h"] = only["cJSON.h"] = "core/codec"
-    only["llhttp.h"] = only["nghttp2/"] = "core/wire"
+    only["zlib.h"] = only["zstd"] = only["yaml.h"] = only["cJSON.h"] = "core/lib/codec"
+    only["llhttp.h"] = only["nghttp2/"] = "core/lib/net"
     only["linux/"] = only["asm/"] = only["asm-generic/"] = "kernel-glue"
     paths = "open openat openat2 creat mkdir mkdirat mkfifo mknod mknodat rmdir unlink unlinkat rename renameat " \
             "renameat2 link linkat symlink symlinkat readlink readlinkat mount umount umount2 pivot_root " \
             "chroot chdir fopen opendir chmod chown lchown truncate remove"
 }
 function complain(what) { print FILENAME ":" FNR ": " what }
-# Part of the path: core/FOLDER, drivers or kernel-glue.
+# Part of the path: core/GROUP/NAME, drivers or kernel-glue.
 FNR == 1 {
     split(FILENAME, part, "/")
-    place = part[1] == "core" ? "core/" part[2] : part[1]
-    folder = part[2]
-    joins = place == "core/main" || place == "core/init"
+    folder = part[2] "/" part[3]
+    place = part[1] == "core" ? "core/" folder : part[1]
+    joins = place == "core/cmd/main" || place == "core/machine/init"
     comment = 0
-    if (part[1] == "core" && part[3] != "" && !(folder in known)) complain("core/LAYERS does not name " folder)
+    if (part[1] == "core" && !(folder in known)) complain("core/LAYERS does not name " folder)
 }
 {
     text = strip($0)
@@ -59,23 +59,23 @@ function strip(s,    out, at) {
     }
     return out
 }
-function include(name, quoted,    prefix, target) {
+function include(name, quoted,    prefix, step, target) {
     for (prefix in only)
-        if (index(name, prefix) == 1 && place != only[prefix] && !(quoted && name ~ /^base\//))
+        if (index(name, prefix) == 1 && place != only[prefix] && !(quoted && name ~ /^lib\/base\//))
             complain("<" name "> belongs to " only[prefix])
     if (name ~ /^mbedtls\// && name !~ /\/(asn1|asn1write|error|oid|pk|platform|psa_util|ssl|x509_[a-z]+)\.h$/)
         complain("<" name "> is not public in mbedTLS 4: use <psa/crypto.h>")
     if (!quoted) return
     if (name ~ /\.\./) { complain("\"" name "\": includes are named from the top"); return }
-    target = name
-    sub(/\/.*/, "", target)
-    if (target == "drivers") {
-        if (!joins && place != "drivers") complain("only core/main and core/init may include " name)
-    } else if (target == "kernel-glue") {
+    split(name, step, "/")
+    target = step[1] "/" step[2]
+    if (step[1] == "drivers") {
+        if (!joins && place != "drivers") complain("only core/cmd/main and core/machine/init may include " name)
+    } else if (step[1] == "kernel-glue") {
         if (!joins && place != "drivers" && place != "kernel-glue") complain("core may not include " name)
     } else if (target in known) {
         if (place == "drivers" && !(target in driver_may)) complain("drivers may not include " name)
-        else if (place == "kernel-glue" && target != "base" && target != "port") complain("kernel-glue may not include " name)
+        else if (place == "kernel-glue" && target != "lib/base" && target != "lib/port") complain("kernel-glue may not include " name)
         else if (place ~ /^core\// && !((folder, target) in may)) complain(place " may not include " name)
     }
 }
@@ -89,8 +89,8 @@ function calls(text,    name, before) {
         if (before ~ /(\.|->)[ \t]*$/) continue
         # A declaration or a definition of a method pointer: `int (*open)(…)` is not a call.
         if (name ~ /^(malloc|calloc|realloc|free|reallocarray|strdup|strndup|asprintf|posix_memalign|aligned_alloc)$/ &&
-            FILENAME != "core/base/mem.c")
-            complain(name "(): only core/base/mem.c allocates")
+            FILENAME != "core/lib/base/mem.c")
+            complain(name "(): only core/lib/base/mem.c allocates")
         if (name == "syscall" && place != "kernel-glue") complain("syscall() belongs to kernel-glue")
         if (index(" " paths " ", " " name " ") && place ~ /^core\//)
             complain(name "(): paths are touched only in drivers and kernel-glue")

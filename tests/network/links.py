@@ -134,7 +134,7 @@ def start_ping(h: Testbed, target: str) -> socket.socket:
 
 
 def within_a_second(h: Testbed, change: Callable[[], None]) -> None:
-    """Counted in pings to both other nodes. tests/unit/node/routes_test.c bounds a node's delays on a simulated clock."""
+    """Counted in pings to both other nodes. tests/unit/node/kubelet/routes_test.c bounds a node's delays on a simulated clock."""
     over = threading.Event()
     with ThreadPoolExecutor() as pool:
         try:

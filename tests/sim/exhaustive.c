@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "raft/raft.h"
+#include "lib/raft/raft.h"
 
 enum { NODES = 3, LOG = 8, TERMS = 8, NET = 12, HELD = 12, MESSAGE_ENTRIES = 4 };
 

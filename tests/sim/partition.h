@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#include "base/prng.h"
+#include "lib/base/prng.h"
 
 struct partition {
     int nodes, bridge; /* bridge: reaches both sides */

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/mem.h"
-#include "port/peer_tls.h"
+#include "lib/base/mem.h"
+#include "lib/port/peer_tls.h"
 
 enum { HEAD = 2, RECORD_MOST = 16 * 1024, CA_MOST = 64 };
 

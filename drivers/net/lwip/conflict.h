@@ -10,8 +10,8 @@
 #ifndef DRIVERS_NET_LWIP_CONFLICT_H
 #define DRIVERS_NET_LWIP_CONFLICT_H
 
-#include "base/str.h"
-#include "port/net_prefix.h"
+#include "lib/base/str.h"
+#include "lib/port/net_prefix.h"
 
 enum { CONFLICT_STEP_MS = 700, CONFLICT_CHECK_MS = 4 * CONFLICT_STEP_MS /* until its result */ };
 

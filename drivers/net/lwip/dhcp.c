@@ -3,7 +3,7 @@
 
 #include <ctype.h>
 
-#include "codec/names.h"
+#include "lib/codec/names.h"
 
 enum { YIADDR = 16, SNAME = 44, BOOT_FILE = 108, COOKIE = 236, OPTIONS = 240 }; /* offsets */
 enum { BOOTREPLY = 2, OVERLOAD_FILE = 1, OVERLOAD_SNAME = 2, MIN_MTU = 576 };

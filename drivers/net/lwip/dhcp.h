@@ -6,8 +6,8 @@
 #ifndef DRIVERS_NET_LWIP_DHCP_H
 #define DRIVERS_NET_LWIP_DHCP_H
 
-#include "base/err.h"
-#include "port/net_prefix.h"
+#include "lib/base/err.h"
+#include "lib/port/net_prefix.h"
 
 /* In the directory of `lease`: the last config_url that a server sent, for the installer. */
 #define DHCP_CONFIG_URL_FILE "config-url"

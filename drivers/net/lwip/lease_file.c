@@ -1,8 +1,8 @@
 /* See lease_file.h. */
 #include "drivers/net/lwip/lease_file.h"
 
-#include "base/str_buffer.h"
-#include "port/file.h"
+#include "lib/base/str_buffer.h"
+#include "lib/port/file.h"
 
 enum { MAC_DIGITS = 12, NAME_BYTES = 32, FILE_BYTES = 24 + DHCP_MAX_MESSAGE };
 

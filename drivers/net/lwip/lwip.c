@@ -18,12 +18,12 @@
 #include <unistd.h>
 
 #undef mem_free /* lwipopts.h renames it to lwIP's, which cannot free what mem_zalloc returns */
-#include "base/log.h"
-#include "base/mem.h"
+#include "lib/base/log.h"
+#include "lib/base/mem.h"
 #include "drivers/net/lwip/conflict.h"
 #include "kernel-glue/boot/packet.h"
 #include "kernel-glue/netlink/link_list.h"
-#include "port/crypto.h"
+#include "lib/port/crypto.h"
 
 enum {
     MTU = 1500, /* announced as the max size of a DHCP message */

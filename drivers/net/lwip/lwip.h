@@ -11,7 +11,7 @@
 #define DRIVERS_NET_LWIP_LWIP_H
 
 #include "drivers/net/lwip/dhcp.h"
-#include "loop/loop.h"
+#include "lib/loop/loop.h"
 
 struct lwip_stack;
 struct lwip_port;

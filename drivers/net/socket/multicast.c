@@ -1,5 +1,5 @@
 /* See multicast.h. */
-#include "port/multicast.h"
+#include "lib/port/multicast.h"
 
 #include <errno.h>
 #include <ifaddrs.h>

@@ -8,10 +8,10 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "base/assert.h"
+#include "lib/base/assert.h"
 #include "drivers/net/socket/socket_int.h"
 #include "kernel-glue/abi/sendmmsg.h"
-#include "port/sockets.h"
+#include "lib/port/sockets.h"
 
 static void enable_keepalive(int fd, int idle_s, int interval_s, int probes)
 {

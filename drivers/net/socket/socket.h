@@ -2,7 +2,7 @@
 #ifndef DRIVERS_NET_SOCKET_SOCKET_H
 #define DRIVERS_NET_SOCKET_SOCKET_H
 
-#include "port/net.h"
+#include "lib/port/net.h"
 
 struct net net_socket(void);
 

@@ -7,8 +7,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "base/err.h"
-#include "port/net.h"
+#include "lib/base/err.h"
+#include "lib/port/net.h"
 
 union address {
     struct sockaddr any;

@@ -1,5 +1,5 @@
-/* See port/udp_relay.h. Sources: ip(7), ipv6(7), socket(7). */
-#include "port/udp_relay.h"
+/* See lib/port/udp_relay.h. Sources: ip(7), ipv6(7), socket(7). */
+#include "lib/port/udp_relay.h"
 
 #include "drivers/net/socket/socket_int.h"
 

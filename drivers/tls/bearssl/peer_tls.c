@@ -1,14 +1,14 @@
 /* See port/peer_tls.h. BearSSL's engine does the work; here are keys, trust and names. */
-#include "port/peer_tls.h"
+#include "lib/port/peer_tls.h"
 
 #include <bearssl.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "base/arena.h"
-#include "base/mem.h"
-#include "codec/pem.h"
-#include "port/crypto.h"
+#include "lib/base/arena.h"
+#include "lib/base/mem.h"
+#include "lib/codec/pem.h"
+#include "lib/port/crypto.h"
 
 enum { IDENTITY_MOST = 64 * 1024, DAYS_TO_1970 = 719528, DAY_S = 86400, POINT_MOST = 133 };
 

@@ -5,9 +5,9 @@
  */
 #include <mbedtls/ssl.h>
 
-#include "base/arch.h"
-#include "base/identities.h"
-#include "codec/time.h"
+#include "lib/base/arch.h"
+#include "lib/base/identities.h"
+#include "lib/codec/time.h"
 #include "drivers/crypto/crypto_int.h"
 #include "drivers/tls/engine.h"
 #include "drivers/tls/messages.h"

@@ -3,8 +3,8 @@
 
 #include <openssl/crypto.h>
 
-#include "base/assert.h"
-#include "base/mem.h"
+#include "lib/base/assert.h"
+#include "lib/base/mem.h"
 
 static void *allocate(size_t n, const char *file, int line)
 {

@@ -5,8 +5,8 @@
 #include <openssl/x509v3.h>
 #include <time.h>
 
-#include "base/limits.h"
-#include "codec/pem.h"
+#include "lib/base/limits.h"
+#include "lib/codec/pem.h"
 #include "drivers/crypto/openssl_util.h"
 
 #define PEM_BEGIN STR("-----BEGIN ")

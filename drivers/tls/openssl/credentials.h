@@ -4,7 +4,7 @@
 
 #include <openssl/x509.h>
 
-#include "port/crypto.h"
+#include "lib/port/crypto.h"
 
 struct openssl_identity {
     X509 *leaf; /* NULL: none */

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "base/arch.h"
+#include "lib/base/arch.h"
 #include "drivers/tls/openssl/session.h"
 #include "drivers/tls/openssl/verify.h"
 

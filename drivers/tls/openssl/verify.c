@@ -8,11 +8,11 @@
 #include <openssl/x509v3.h>
 #include <time.h>
 
-#include "base/identities.h"
-#include "base/str_buffer.h"
+#include "lib/base/identities.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/tls/messages.h"
-#include "port/credentials.h"
-#include "port/net.h"
+#include "lib/port/credentials.h"
+#include "lib/port/net.h"
 
 enum {
     PATH_MAX_CERTS = 12,

@@ -1,8 +1,8 @@
 /* See runtime.h. */
 #include "tests/bench/hollow/runtime.h"
 
-#include "base/assert.h"
-#include "base/mem.h"
+#include "lib/base/assert.h"
+#include "lib/base/mem.h"
 
 struct answer { /* one of the three functions is set */
     struct loop_task task;

@@ -3,9 +3,9 @@
 #ifndef BENCH_HOLLOW_RUNTIME_H
 #define BENCH_HOLLOW_RUNTIME_H
 
-#include "base/map.h"
-#include "loop/loop.h"
-#include "port/runtime.h"
+#include "lib/base/map.h"
+#include "lib/loop/loop.h"
+#include "lib/port/runtime.h"
 
 struct hollow_runtime {
     struct runtime port;

@@ -3,7 +3,7 @@
 
 #include <nghttp2/nghttp2.h>
 
-#include "base/assert.h"
+#include "lib/base/assert.h"
 #include "drivers/net/socket/socket.h"
 
 enum { WINDOW_BYTES = 1 << 30, CREATED = 201 };

@@ -4,8 +4,8 @@
 #ifndef BENCH_HOLLOW_SHARED_CONN_H
 #define BENCH_HOLLOW_SHARED_CONN_H
 
-#include "client/client.h"
-#include "wire/conn.h"
+#include "kube/client/client.h"
+#include "lib/net/conn.h"
 
 struct shared_conn {
     struct loop *loop;

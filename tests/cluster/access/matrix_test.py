@@ -33,7 +33,7 @@ GOLDEN = Path(__file__).with_name("matrix.tsv")
 CORE = planted.TOP / "core"
 API, KUBELET, RESCUE, PEERS = 6443, 10250, 10270, 2380
 MACHINE, RBAC = "machine.keelson.dev/v1alpha1", "rbac.authorization.k8s.io/v1"
-SUBJECTS = {  # of certificates; core/keys/pki.c has those of the processes
+SUBJECTS = {  # of certificates; core/controlplane/keys/pki.c has those of the processes
     "worker": "/O=system:nodes/CN=system:node:node2",
     "member": "/O=system:nodes/CN=system:node:node1",
     "dns": "/CN=system:coredns",
@@ -51,7 +51,8 @@ CLUSTER_ROLES = {
     "archiver": [{"apiGroups": ["machine.keelson.dev"], "resources": ["backups/content"], "verbs": ["get"]}],
 }
 NO_USERS = {"anonymous", "front", "aggregator"}  # the API accepts all others
-SOURCES = {API: ["api/**/*.c", "front/*.c"], KUBELET: ["node/server/*.c", "logs/log_service.c"], RESCUE: ["rescue/*.c"]}
+SOURCES = {API: ["controlplane/api/**/*.c", "controlplane/frontend/*.c"],
+           KUBELET: ["node/kubelet/server/*.c", "kube/logs/log_service.c"], RESCUE: ["machine/rescue/*.c"]}
 NO_ROUTES = r"/(apis?|apps|autoscaling|batch|core|policy)/"  # resources, and keys of the store
 MORE_PATHS = {  # that no literal spells
     API: ["/", "/api", "/apis", "/healthz/ping"],

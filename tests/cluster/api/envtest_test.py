@@ -370,9 +370,9 @@ def unsupported_flags_are_refused_by_name(bed: Bed) -> None:
 
 def the_gates_are_those_of_the_list(_: Bed) -> None:
     rows = [line.split("\t") for line in (TOP / "tests/golden/feature-gates.tsv").read_text().splitlines() if not line.startswith("#")]
-    source = (TOP / "core/envtest/features.c").read_text().partition("gates_on[] = {")[2].partition("}")[0]
+    source = (TOP / "core/cmd/envtest/features.c").read_text().partition("gates_on[] = {")[2].partition("}")[0]
     different = set(re.findall(r"\w+", source)) ^ {row[0] for row in rows if row[2] != "no"}
-    assert not different, f"update gates_on in core/envtest/features.c: {different}"
+    assert not different, f"update gates_on in core/cmd/envtest/features.c: {different}"
 
 
 def objects_survive_signals(bed: Bed) -> None:
@@ -423,7 +423,7 @@ def it_needs_no_root(bed: Bed) -> None:
 
 def a_real_cluster_cannot_be_loosened(bed: Bed) -> None:
     sources = [path for path in (TOP / "core").rglob("*.c") if re.search(r"(\.|->)envtest = ", path.read_text())]
-    assert sorted(str(path.relative_to(TOP)) for path in sources) == ["core/api/api.c", "core/envtest/server.c"], sources
+    assert sorted(str(path.relative_to(TOP)) for path in sources) == ["core/controlplane/api/api.c", "core/cmd/envtest/server.c"], sources
     run = [str(bed.keelson), "run", "--role", "control", "--data", str(bed.dir / "data"), "--listen", f"127.0.0.1:{envtest.free_port()}"]
     configs: list[Object] = [{"envtest": {}}, {"api": {"envtest": {"always_allow": True}}}]
     for words in (["--authorization-mode", "AlwaysAllow"], ["--client-ca-file", "x"], ["--disable-admission-plugins", "PodSecurity"],

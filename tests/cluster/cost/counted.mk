@@ -1,11 +1,12 @@
 # build/counted/keelson: the shipped program, with the code that handles API objects compiled to count its steps.
-COUNTED_DIRS := $(addprefix core/,api base cel client codec ctl devices dns ingress node oci proxy quota sched schema storage) \
+COUNTED_DIRS := $(addprefix core/lib/,base codec) $(addprefix core/kube/,cel client dra machine_api quota schema volume) \
+    $(addprefix core/controlplane/,api controllers scheduler) $(addprefix core/node/,dns ingress kubelet oci service_proxy) \
     drivers/rules
 COUNTED_OBJECTS := $(patsubst %.c,$(BUILD)/counted/obj/%.o,$(filter $(COUNTED_DIRS:%=%/%),$(CORE) $(DRIVERS)))
 CFLAGS_counted := -Og -g1 -w -fPIE -fno-omit-frame-pointer -fsanitize-coverage=trace-pc
-$(foreach f,base codec,$(BUILD)/counted/obj/core/$(f)/%.o): CFLAGS_counted += -O1
+$(foreach f,base codec,$(BUILD)/counted/obj/core/lib/$(f)/%.o): CFLAGS_counted += -O1
 # As under ASan, every block comes from counters.c, not from slabs.
-$(BUILD)/counted/obj/core/base/mem.o: CFLAGS_counted += -D__SANITIZE_ADDRESS__ \
+$(BUILD)/counted/obj/core/lib/base/mem.o: CFLAGS_counted += -D__SANITIZE_ADDRESS__ \
     $(foreach f,malloc calloc realloc free,-D$(f)=counted_$(f))
 $(BUILD)/counted/obj/tests/%.o: CFLAGS_counted := -O2 -fPIE -fno-builtin -fno-omit-frame-pointer
 $(BUILD)/counted/obj/%.o: %.c $(LIBRARIES)
@@ -13,6 +14,6 @@ $(BUILD)/counted/obj/%.o: %.c $(LIBRARIES)
 	@$(CC_ship) $(CPPFLAGS) $(CFLAGS) $(CFLAGS_counted) $(DEPENDENCIES) -c $< -o $@
 $(BUILD)/counted/keelson: private LDFLAGS_$(ARCH) += -Wl,--wrap=memcpy,--wrap=memset,--wrap=store_stats
 $(BUILD)/counted/keelson: $(COUNTED_OBJECTS) $(BUILD)/counted/obj/tests/cluster/cost/counters.o $(BUILD)/obj/schema_tables.o \
-    $(BUILD)/core_main.a $(filter-out $(COUNTED_DIRS:core/%=$(BUILD)/core_%.a),$(below_ship))
+    $(BUILD)/core_main.a $(filter-out $(call core_archives,$(BUILD),$(filter core/%,$(COUNTED_DIRS))),$(below_ship))
 	@echo "  LD      $@" && $(call LINK_ship,$^)
 -include $(wildcard $(COUNTED_OBJECTS:.o=.d))

@@ -7,7 +7,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 
-#include "store/store.h"
+#include "controlplane/store/store.h"
 
 enum { PERIOD = 4093, DEPTH = 8, RING = 1 << 18, STEP_BYTES = 32, STACK_BYTES = 8 << 20 };
 
@@ -25,7 +25,7 @@ void *on_memset(void *to, int byte, size_t n) __asm__("__wrap_memset");
 void *real_memset(void *to, int byte, size_t n) __asm__("__real_memset");
 void on_stats(const struct store *s, struct store_stats *ret_stats) __asm__("__wrap_store_stats");
 void real_stats(const struct store *s, struct store_stats *ret_stats) __asm__("__real_store_stats");
-/* core/base/mem.c is compiled to call these. It passes no NULL. */
+/* core/lib/base/mem.c is compiled to call these. It passes no NULL. */
 void *counted_malloc(size_t size);
 void *counted_calloc(size_t count, size_t size);
 void *counted_realloc(void *p, size_t size);

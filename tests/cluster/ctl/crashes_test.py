@@ -194,7 +194,7 @@ def three_up(h: Hosts) -> None:
 
 
 def shared_record(h: Hosts) -> None:
-    """Whether the record reaches the very next leader in time is for tests/unit/crash/lead_gate_test.c."""
+    """Whether the record reaches the very next leader in time is for tests/unit/controlplane/quarantine/lead_gate_test.c."""
     apply(h, deployment("bad", "reconcile=segfault"))
     reported(h, "on deployments default/bad", "it skips the object")
     until(lambda: h.api().find("configmaps", "keelson-crashes", "kube-system"))

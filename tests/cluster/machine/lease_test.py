@@ -45,7 +45,7 @@ def enumerators(*sources: str) -> dict[str, int]:
     return known
 
 
-N = enumerators("link/start_msg.h", "link/role.h")
+N = enumerators("lib/ipc/start_msg.h", "lib/ipc/role.h")
 
 
 def message(kind: str, **fields: bytes | int) -> bytes:

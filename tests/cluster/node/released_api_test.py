@@ -15,7 +15,7 @@ from typing import Any
 
 HERE = Path(__file__).resolve().parent
 TOP = HERE.parents[2]
-sys.path[:0] = [str(TOP / "tests/lib"), str(TOP / "core/schema/gen")]
+sys.path[:0] = [str(TOP / "tests/lib"), str(TOP / "core/kube/schema/gen")]
 import hosts  # noqa: E402
 import retired  # noqa: E402
 from control import expect  # noqa: E402
@@ -38,16 +38,16 @@ def pack(commit: str) -> None:
         return subprocess.run(["git", "-C", TOP, *words], capture_output=True, text=True).stdout
 
     def named(routes: list[str], *folders: str) -> list[str]:
-        return [r for r in routes if git("grep", "-lF", f'"{r}"', commit, "--", *folders, ":!core/api/auth/default_roles*")]
-    table = "".join(git("show", f"{commit}:{path}") for path in git("ls-tree", "--name-only", commit, "core/schema/").split()
+        return [r for r in routes if git("grep", "-lF", f'"{r}"', commit, "--", *folders, ":!core/controlplane/api/auth/default_roles*")]
+    table = "".join(git("show", f"{commit}:{path}") for path in git("ls-tree", "--name-only", commit, "core/kube/schema/").split()
                     if path.endswith("-api.tsv"))
     types = {name: {c[1]: c[2:] for c in (line.split("\t") for line in lines[1:]) if "off" not in "".join(c[3:]).split()}
              for name, lines in retired.parse(table).items()}
-    short_names = re.findall(r'\{"(\w+)", NAMES\((.+?)\),', git("show", f"{commit}:core/schema/schema_names.c"))
+    short_names = re.findall(r'\{"(\w+)", NAMES\((.+?)\),', git("show", f"{commit}:core/kube/schema/schema_names.c"))
     release = {"resources": [line.split("\t")[1:] for line in table.splitlines() if line.startswith("R\t")], "types": types,
                "kinds": re.findall(r"^T\t(\S+)\t.*gvk=", table, re.M),
                "shortNames": {plural: re.findall(r"\w+", names) for plural, names in short_names},
-               "routes": named(API_ROUTES, "core/api") + [f"/api/v1/nodes/node1/proxy{r}" for r in named(KUBELET_ROUTES, "core/node", "core/logs")]}
+               "routes": named(API_ROUTES, "core/controlplane/api") + [f"/api/v1/nodes/node1/proxy{r}" for r in named(KUBELET_ROUTES, "core/node/kubelet", "core/kube/logs")]}
     (HERE / f"released/{commit}.json.xz").write_bytes(lzma.compress(json.dumps(release, sort_keys=True).encode()))
 
 
@@ -135,7 +135,7 @@ def the_generator_keeps_served_fields(_: hosts.Hosts) -> None:
     retired.keep(old, "G\tio.k8s.A\tgone=po\nG\tio.k8s.C\tn=po\n", types, shapes)
     expect(types["io.k8s.A"][1:] == ["F\tgated\tstring\tpb=1 retired", "F\tgone\tio.k8s.B\tpb=2 retired"], types)
     expect(set(types) == {"io.k8s.A", "io.k8s.B", "io.k8s.C"} and sorted(shapes) == ["G\tio.k8s.A\tgone=po", "G\tio.k8s.C\tn=po"], shapes)
-    table, go = ((TOP / "core/schema" / name).read_text() for name in ("kubernetes-api.tsv", "go-fields.tsv"))
+    table, go = ((TOP / "core/kube/schema" / name).read_text() for name in ("kubernetes-api.tsv", "go-fields.tsv"))
     upstream = retired.parse("\n".join(line for line in table.splitlines() if not line.endswith(" retired")))
     del upstream["io.k8s.api.core.v1.WorkloadReference"]
     retired.keep(table, go, upstream, [])

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""`keelson ui` against three API servers. tests/unit/api/auth/api_console_test.c covers expiry and limits."""
+"""`keelson ui` against three API servers. tests/unit/controlplane/api/auth/api_console_test.c covers expiry and limits."""
 
 import concurrent.futures
 import http.client

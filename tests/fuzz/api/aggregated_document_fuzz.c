@@ -1,8 +1,8 @@
 /* Whatever an aggregated server publishes, the documents that include it are valid JSON. */
-#include "api/aggregate/resource_list.h"
-#include "api/aggregate/swagger.h"
-#include "base/assert.h"
-#include "base/limits.h"
+#include "controlplane/api/aggregate/resource_list.h"
+#include "controlplane/api/aggregate/swagger.h"
+#include "lib/base/assert.h"
+#include "lib/base/limits.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -2,9 +2,9 @@
  * No spelling of a target means one thing to the API server and another to what it is passed on to:
  * a kubelet, or the server behind a proxy.
  */
-#include "api/request.h"
-#include "base/assert.h"
-#include "wire/pod_options.h"
+#include "controlplane/api/request.h"
+#include "lib/base/assert.h"
+#include "lib/net/pod_options.h"
 
 enum { MAX_BYTES = 64 << 20 };
 

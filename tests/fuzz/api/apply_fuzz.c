@@ -3,8 +3,8 @@
  * with whatever managedFields, a newline, what is applied to it. Applied again by force it must
  * come to rest; then the result goes through an update.
  */
-#include "base/assert.h"
-#include "schema/apply/managed.h"
+#include "lib/base/assert.h"
+#include "kube/schema/apply/managed.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

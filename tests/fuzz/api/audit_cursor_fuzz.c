@@ -1,6 +1,6 @@
 /* Cursors of the audit log, from a query and from the end of a line. */
-#include "api/audit/audit_log.h"
-#include "base/assert.h"
+#include "controlplane/api/audit/audit_log.h"
+#include "lib/base/assert.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -1,10 +1,10 @@
 /* Any message from a member, during a transfer that this replica serves to itself. The file arrives
  * whole, or the transfer fails. */
-#include "api/machine/backup_transfer.h"
-#include "base/assert.h"
-#include "port/crypto.h"
+#include "controlplane/api/machine/backup_transfer.h"
+#include "lib/base/assert.h"
+#include "lib/port/crypto.h"
 #include "tests/fuzz/simulation.h"
-#include "tests/unit/store/sim_disk.h"
+#include "tests/unit/controlplane/store/sim_disk.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

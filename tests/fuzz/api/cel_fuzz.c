@@ -2,9 +2,9 @@
  * An expression that compiles evaluates within its limits, twice to the same, and its result can be
  * written. What is behind the first newline is text for it as a regular expression too.
  */
-#include "base/assert.h"
-#include "cel/cel.h"
-#include "cel/regex/regex.h"
+#include "lib/base/assert.h"
+#include "kube/cel/cel.h"
+#include "kube/cel/regex/regex.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

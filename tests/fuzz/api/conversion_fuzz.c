@@ -5,8 +5,8 @@
  * The first byte chooses: 1 asks in v1beta1, 2 asks about one object and not two, 4 leaves as many
  * 64 bytes of memory as the second byte says.
  */
-#include "api/conversion/conversion.h"
-#include "base/assert.h"
+#include "controlplane/api/conversion/conversion.h"
+#include "lib/base/assert.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

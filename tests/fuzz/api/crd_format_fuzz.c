@@ -1,6 +1,6 @@
 /* The name of a format, a newline and a string: the check ends with a verdict. */
-#include "api/crd/format.h"
-#include "base/assert.h"
+#include "controlplane/api/crd/format.h"
+#include "lib/base/assert.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

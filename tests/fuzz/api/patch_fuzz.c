@@ -1,7 +1,7 @@
 /* Input: a document, a newline, a patch; tried as JSON Patch, merge patch and strategic merge
  * patch. */
-#include "codec/patch.h"
-#include "schema/schema.h"
+#include "lib/codec/patch.h"
+#include "kube/schema/schema.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

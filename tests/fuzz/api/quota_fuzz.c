@@ -2,9 +2,9 @@
  * Any document as a quota and as an object: what it costs has sorted names that can be bounded, a
  * difference is never negative, and what baseline refuses restricted refuses too.
  */
-#include "api/admission/pod_security/pod_security.h"
-#include "base/assert.h"
-#include "quota/quota.h"
+#include "controlplane/api/admission/pod_security/pod_security.h"
+#include "lib/base/assert.h"
+#include "kube/quota/quota.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

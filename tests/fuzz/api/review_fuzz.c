@@ -1,7 +1,7 @@
 /* What a webhook answers: a patch only from those that may, and a refusal always has a status. */
-#include "api/admission/webhook/webhook.h"
-#include "api/write.h"
-#include "base/assert.h"
+#include "controlplane/api/admission/webhook/webhook.h"
+#include "controlplane/api/write.h"
+#include "lib/base/assert.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

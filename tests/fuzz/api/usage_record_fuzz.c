@@ -1,6 +1,6 @@
 /* Any bytes as a file of usage history, and as the rows of a record with correct checksums. */
-#include "api/usage/query.h"
-#include "base/assert.h"
+#include "controlplane/api/usage/query.h"
+#include "lib/base/assert.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

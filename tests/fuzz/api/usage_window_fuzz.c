@@ -1,6 +1,6 @@
 /* Every accepted window is aligned and bounded, whatever the clock says. */
-#include "api/usage/window.h"
-#include "base/assert.h"
+#include "controlplane/api/usage/window.h"
+#include "lib/base/assert.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,11 +1,11 @@
 /* What reaches the commands from a cluster or a download: text, objects, and a release archive. */
 #include <unistd.h>
 
-#include "base/assert.h"
-#include "cli/upgrade.h"
-#include "codec/utf8.h"
-#include "health/node.h"
-#include "port/file.h"
+#include "lib/base/assert.h"
+#include "cmd/cli/upgrade.h"
+#include "lib/codec/utf8.h"
+#include "kube/health/node.h"
+#include "lib/port/file.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,6 +1,6 @@
 /* A schedule that was understood comes later than any time, on a minute of its own. */
-#include "base/assert.h"
-#include "codec/cron.h"
+#include "lib/base/assert.h"
+#include "lib/codec/cron.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

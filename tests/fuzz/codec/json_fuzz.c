@@ -1,7 +1,7 @@
 /* Whatever the JSON reader accepts is written, read again, and must be the same. So must
  * what the lazy reader makes of it. */
-#include "base/assert.h"
-#include "codec/json_lazy.h"
+#include "lib/base/assert.h"
+#include "lib/codec/json_lazy.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,8 +1,8 @@
 /* A document must be the same after packing and unpacking, and any JSON may be unpacked. */
 #include <stdlib.h>
 
-#include "base/limits.h"
-#include "codec/json_shared.h"
+#include "lib/base/limits.h"
+#include "lib/codec/json_shared.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,6 +1,6 @@
 /* Any JSONPath over a document: what is well formed finds without an error, and nothing breaks. */
-#include "base/assert.h"
-#include "codec/jsonpath.h"
+#include "lib/base/assert.h"
+#include "lib/codec/jsonpath.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

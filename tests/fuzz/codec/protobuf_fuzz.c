@@ -1,6 +1,6 @@
 /* Whatever the protobuf reader accepts is written as JSON, read again, and must be the same. */
-#include "base/assert.h"
-#include "schema/protobuf/protobuf.h"
+#include "lib/base/assert.h"
+#include "kube/schema/protobuf/protobuf.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,7 +1,7 @@
 /* What restic prints: an error is one line, and only well-formed IDs are chosen. */
 #include <stdlib.h>
 
-#include "codec/restic_output.h"
+#include "lib/codec/restic_output.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

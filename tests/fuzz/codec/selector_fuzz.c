@@ -1,11 +1,11 @@
 /* A label selector that was understood, written out, means the same; the rest just must not break.
  */
-#include "base/assert.h"
-#include "codec/jwt.h"
-#include "codec/pem.h"
-#include "codec/quantity.h"
-#include "codec/selector.h"
-#include "codec/time.h"
+#include "lib/base/assert.h"
+#include "lib/codec/jwt.h"
+#include "lib/codec/pem.h"
+#include "lib/codec/quantity.h"
+#include "lib/codec/selector.h"
+#include "lib/codec/time.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -3,10 +3,10 @@
  * or plain. Checked: data stays inside its file, and in order; each entry that begins without an
  * error ends.
  */
-#include "base/assert.h"
-#include "base/mem.h"
-#include "codec/archive/decompress.h"
-#include "codec/archive/tar.h"
+#include "lib/base/assert.h"
+#include "lib/base/mem.h"
+#include "lib/codec/archive/decompress.h"
+#include "lib/codec/archive/tar.h"
 
 enum { OUTPUT_BYTES = 8 * 1024 * 1024 };
 

@@ -1,7 +1,7 @@
 /* The YAML reader ends within its bounds, and what the writer makes of its trees reads back equal.
  */
-#include "base/assert.h"
-#include "codec/yaml/yaml.h"
+#include "lib/base/assert.h"
+#include "lib/codec/yaml/yaml.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

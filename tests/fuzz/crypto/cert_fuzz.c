@@ -1,7 +1,7 @@
 /* Certificates, as clients and configured authorities present them: read whole, or refused. */
-#include "base/assert.h"
-#include "codec/pem.h"
-#include "port/crypto.h"
+#include "lib/base/assert.h"
+#include "lib/codec/pem.h"
+#include "lib/port/crypto.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,7 +1,7 @@
 /* Certificate requests, which anybody who may create one sends: read whole, or refused with why. */
 #include <stdlib.h>
 
-#include "port/crypto.h"
+#include "lib/port/crypto.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

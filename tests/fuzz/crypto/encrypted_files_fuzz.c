@@ -9,11 +9,11 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "backup/sealed_backups.h"
-#include "keys/volume_key.h"
-#include "port/file.h"
-#include "store/disk/format.h"
-#include "tests/unit/store/sim_disk.c"
+#include "controlplane/backup/sealed_backups.h"
+#include "controlplane/keys/volume_key.h"
+#include "lib/port/file.h"
+#include "controlplane/store/disk/format.h"
+#include "tests/unit/controlplane/store/sim_disk.c"
 
 enum { CHOICE_BYTES = 8, MAX_BYTES = 256 * 1024, BACKUP_MAGIC_BYTES = 8 };
 #define SECRET_LINE "keelson-sealed-1 keys\n"

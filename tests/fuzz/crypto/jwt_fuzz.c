@@ -1,8 +1,8 @@
 /* What anybody may send as a bearer token, and what an issuer may answer as its keys: a token that
  * nobody's key signed never becomes a user. Input: a JWK set, a line break, a token. */
-#include "api/auth/oidc/oidc.h"
-#include "base/assert.h"
-#include "codec/jwt.h"
+#include "controlplane/api/auth/oidc/oidc.h"
+#include "lib/base/assert.h"
+#include "lib/codec/jwt.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -3,7 +3,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 
-#include "port/tls.h"
+#include "lib/port/tls.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

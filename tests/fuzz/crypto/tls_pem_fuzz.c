@@ -4,8 +4,8 @@
 #include <stdint.h>
 #include <stdlib.h>
 
-#include "codec/pem.h"
-#include "port/tls.h"
+#include "lib/codec/pem.h"
+#include "lib/port/tls.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

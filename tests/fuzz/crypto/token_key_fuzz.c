@@ -1,7 +1,7 @@
 /* Service account keys that a user supplies. Each one that is accepted can be published and used.
  */
-#include "base/assert.h"
-#include "port/token_key.h"
+#include "lib/base/assert.h"
+#include "lib/port/token_key.h"
 
 enum { MAX_BYTES = 1 << 24 };
 

@@ -1,5 +1,5 @@
 /* What a TPM answers: the input is a row of answers, each behind its length in two bytes. */
-#include "base/assert.h"
+#include "lib/base/assert.h"
 #include "drivers/tpm/tpm.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

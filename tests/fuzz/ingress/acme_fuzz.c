@@ -4,9 +4,9 @@
  * Location up to a line feed, and the body. This file replaces the HTTP client. */
 #include <stdlib.h>
 
-#include "ctl/ingress/acme.h"
-#include "ctl/ingress/routing.h"
-#include "port/crypto.h"
+#include "controlplane/controllers/ingress/acme.h"
+#include "controlplane/controllers/ingress/routing.h"
+#include "lib/port/crypto.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,7 +1,7 @@
 /* Fuzzes the PROXY header and ClientHello parsers: no prefix of an accepted input is rejected. */
 #include <stdlib.h>
 
-#include "ingress/preread.h"
+#include "node/ingress/preread.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -2,8 +2,8 @@
  * removing a set must leave nothing in the table. */
 #include <stdlib.h>
 
-#include "ingress/routes.h"
-#include "ingress/target.h"
+#include "node/ingress/routes.h"
+#include "node/ingress/target.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

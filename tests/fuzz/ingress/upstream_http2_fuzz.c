@@ -1,7 +1,7 @@
 /* The ingress proxy between HTTP/1.1 clients and a scripted HTTP/2 backend; see http2_script.h.
  * Whatever the backend sends, clients must get valid HTTP/1.1. The step `o` pauses a client. */
-#include "base/assert.h"
-#include "ingress/ingress_int.h"
+#include "lib/base/assert.h"
+#include "node/ingress/ingress_int.h"
 #include "tests/fuzz/wire/http2_script.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

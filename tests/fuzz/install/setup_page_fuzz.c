@@ -3,12 +3,12 @@
  * query of /setup/install. Then keelson.yaml, a NUL, and a backup, which is also read as its keys.
  * No code is accepted, and the disk with data is erased only if the query names it twice.
  */
-#include "api/auth/signed_code.h"
-#include "base/assert.h"
-#include "config/config.h"
-#include "front/page_access.h"
-#include "install/page/page_plan.h"
-#include "keys/key_bundle.h"
+#include "controlplane/api/auth/signed_code.h"
+#include "lib/base/assert.h"
+#include "machine/config/config.h"
+#include "controlplane/frontend/page_access.h"
+#include "machine/install/page/page_plan.h"
+#include "controlplane/keys/key_bundle.h"
 
 #define DISKS                                                                            \
     "[{\"path\":\"/dev/a\",\"sizeBytes\":2000000000,\"usable\":true,\"hasData\":false}," \

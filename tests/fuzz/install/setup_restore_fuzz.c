@@ -2,10 +2,10 @@
  * What the setup page reads for a restore: the input as the status of a backup's NodeMachine, and
  * as a page of a bucket's listing. The settings that it keeps are a valid configuration.
  */
-#include "base/assert.h"
-#include "config/config.h"
-#include "install/page/bucket_listing.h"
-#include "install/page/node_settings.h"
+#include "lib/base/assert.h"
+#include "machine/config/config.h"
+#include "machine/install/page/bucket_listing.h"
+#include "machine/install/page/node_settings.h"
 
 #define MACHINE                                                                         \
     "{\"addresses\":[\"192.0.2.1\"],\"disks\":[{\"path\":\"/dev/a\",\"sizeBytes\":9}]," \

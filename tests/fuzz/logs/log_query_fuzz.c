@@ -1,7 +1,7 @@
 /* What follows /logs in a request's target, run against a small log. */
-#include "base/assert.h"
-#include "logs/log_query.h"
-#include "wire/url.h"
+#include "lib/base/assert.h"
+#include "kube/logs/log_query.h"
+#include "lib/net/url.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,6 +1,6 @@
 /* Dumps and notifications of rtnetlink, and the choice of a node's addresses after each message. */
-#include "address/address.h"
-#include "base/assert.h"
+#include "machine/node_ip/address.h"
+#include "lib/base/assert.h"
 #include "kernel-glue/netlink/address_list.h"
 #include "kernel-glue/netlink/netlink.h"
 

@@ -1,6 +1,6 @@
 /* A cluster's CIDRs and domain, as a node gets them from the API and PID 1 from a role. */
-#include "base/assert.h"
-#include "link/cluster_net.h"
+#include "lib/base/assert.h"
+#include "lib/ipc/cluster_net.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,6 +1,6 @@
 /* keelson.yaml, as a user writes it. Checked: what is taken survives the way to PID 1 unchanged. */
-#include "base/assert.h"
-#include "config/config.h"
+#include "lib/base/assert.h"
+#include "machine/config/config.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

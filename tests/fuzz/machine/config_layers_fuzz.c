@@ -1,7 +1,7 @@
 /* A node's layers, as the API delivers them. Checked: they never change a fixed key, and a layer
  * that is applied twice changes nothing the second time. */
-#include "base/assert.h"
-#include "config/config_sources.h"
+#include "lib/base/assert.h"
+#include "machine/config/config_sources.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

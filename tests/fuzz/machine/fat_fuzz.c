@@ -1,7 +1,7 @@
 /* Somebody's disk image, or the FAT32 volume alone, into which a file is put. */
-#include "base/assert.h"
-#include "base/mem.h"
-#include "config/disk_image/esp.h"
+#include "lib/base/assert.h"
+#include "lib/base/mem.h"
+#include "machine/config/disk_image/esp.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

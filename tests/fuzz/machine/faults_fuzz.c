@@ -1,7 +1,7 @@
 /* What disks, the kernel and e2fsck report about faults. */
-#include "base/assert.h"
-#include "codec/fault_text.h"
-#include "codec/smart.h"
+#include "lib/base/assert.h"
+#include "lib/codec/fault_text.h"
+#include "lib/codec/smart.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

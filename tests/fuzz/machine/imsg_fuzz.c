@@ -2,7 +2,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "link/imsg.h"
+#include "lib/ipc/imsg.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

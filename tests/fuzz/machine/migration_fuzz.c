@@ -1,8 +1,8 @@
 /* What `keelson migrate` and the installer read: an EFI program, or a whole disk. */
-#include "base/assert.h"
-#include "install/efi_image.h"
-#include "install/migration.h"
-#include "install/target.h"
+#include "lib/base/assert.h"
+#include "machine/install/efi_image.h"
+#include "machine/install/migration.h"
+#include "machine/install/target.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,8 +1,8 @@
 /* The files of a NoCloud volume, separated by form feeds; and a keelson.yaml to install. */
-#include "base/assert.h"
-#include "config/config.h"
-#include "install/installed_config.h"
-#include "install/nocloud.h"
+#include "lib/base/assert.h"
+#include "machine/config/config.h"
+#include "machine/install/installed_config.h"
+#include "machine/install/nocloud.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

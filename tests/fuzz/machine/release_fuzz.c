@@ -1,6 +1,6 @@
 /* A release's manifest, a version, or the name of a slot's file. */
-#include "base/assert.h"
-#include "slots/slots.h"
+#include "lib/base/assert.h"
+#include "machine/boot_slots/slots.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -6,11 +6,11 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "base/assert.h"
-#include "config/config.h"
-#include "image/images_int.h"
-#include "keys/keys_msg.h"
-#include "keys/wrap_keys.h"
+#include "lib/base/assert.h"
+#include "machine/config/config.h"
+#include "node/image_store/images_int.h"
+#include "controlplane/keys/keys_msg.h"
+#include "controlplane/keys/wrap_keys.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

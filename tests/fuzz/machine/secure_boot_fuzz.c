@@ -1,6 +1,6 @@
 /* A signature list of the firmware, followed by a kernel image. */
-#include "base/assert.h"
-#include "install/secure_boot.h"
+#include "lib/base/assert.h"
+#include "machine/install/secure_boot.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -1,7 +1,7 @@
 /* An ESP on which the U-Boot driver counts a boot. It may change only one '1', to '0'. */
 #include <string.h>
 
-#include "base/assert.h"
+#include "lib/base/assert.h"
 #include "image/rpi4/spend_try.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -1,6 +1,6 @@
 /* The same bytes as a chain of CNI plugins, as one more of them, and as what they answer. */
-#include "base/assert.h"
-#include "codec/cni.h"
+#include "lib/base/assert.h"
+#include "lib/codec/cni.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 

@@ -3,11 +3,11 @@
  * is three bytes (method, subject, length) and its request; a subject other than 0 adds the id of
  * a sandbox or container that exists. Checked: whatever clients have made can be removed again.
  */
-#include "base/assert.h"
-#include "base/log.h"
-#include "node/cri/cri_int.h"
-#include "node/pod.h"
-#include "tests/unit/node/fake_world.h"
+#include "lib/base/assert.h"
+#include "lib/base/log.h"
+#include "node/kubelet/cri/cri_int.h"
+#include "node/kubelet/pod.h"
+#include "tests/unit/node/kubelet/fake_world.h"
 
 #include <sys/socket.h>
 #include <unistd.h>

@@ -2,11 +2,11 @@
  * A CSI driver's responses and error messages. Checked: what goes into the API is valid there, and
  * a message never shows a secret that it repeats.
  */
-#include "base/assert.h"
-#include "base/limits.h"
-#include "codec/names.h"
-#include "codec/utf8.h"
-#include "node/csi/messages.h"
+#include "lib/base/assert.h"
+#include "lib/base/limits.h"
+#include "lib/codec/names.h"
+#include "lib/codec/utf8.h"
+#include "node/kubelet/csi/messages.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

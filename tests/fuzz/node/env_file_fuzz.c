@@ -1,7 +1,7 @@
 /* Files of variables, as a container writes them: a value lies within the text and has no NUL. */
 #include <stdlib.h>
 
-#include "node/containers/env_file.h"
+#include "node/kubelet/containers/env_file.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -2,7 +2,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/assert.h"
+#include "lib/base/assert.h"
 #include "drivers/launch/plan.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);

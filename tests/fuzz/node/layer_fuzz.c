@@ -22,12 +22,12 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#include "base/arena.h"
-#include "base/assert.h"
-#include "base/log.h"
+#include "lib/base/arena.h"
+#include "lib/base/assert.h"
+#include "lib/base/log.h"
 #include "drivers/image/tree.h"
 #include "drivers/image/unpack.h"
-#include "port/volume_archive.h"
+#include "lib/port/volume_archive.h"
 #include "tests/fuzz/child.h"
 #include "tests/lib/needs.h"
 #include "tests/lib/tar_make.h"

@@ -1,5 +1,5 @@
 /* Container logs as a container could make them look: lines, and the tail of a file. */
-#include "node/server/logs.h"
+#include "node/kubelet/server/logs.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -2,9 +2,9 @@
  * What a registry may answer: as a manifest, an index, an image's configuration, a Location header
  * and an image's name. Checked: what is taken holds what the rest of the code relies on.
  */
-#include "base/assert.h"
-#include "pull/manifest.h"
-#include "wire/http/http_url.h"
+#include "lib/base/assert.h"
+#include "kube/registry/manifest.h"
+#include "lib/net/http/http_url.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

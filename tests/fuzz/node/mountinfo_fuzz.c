@@ -1,5 +1,5 @@
 /* A line of the mount table, in which pods choose the paths and sources. */
-#include "base/assert.h"
+#include "lib/base/assert.h"
 #include "kernel-glue/abi/mountinfo.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);

@@ -1,6 +1,6 @@
 /* The bytes as one entry of a PersistentVolume's mountOptions. */
-#include "base/assert.h"
-#include "node/volumes/nfs_options.h"
+#include "lib/base/assert.h"
+#include "node/kubelet/volumes/nfs_options.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 

@@ -2,10 +2,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/assert.h"
+#include "lib/base/assert.h"
 #include "drivers/prepare/prepare.h"
-#include "oci/reader.h"
-#include "oci/spec.h"
+#include "node/oci/reader.h"
+#include "node/oci/spec.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 

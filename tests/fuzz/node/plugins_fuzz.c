@@ -3,13 +3,13 @@
  * credential provider's answer. Checked: devices can be found again, and no edit binds anything but
  * a path of the host.
  */
-#include "base/assert.h"
-#include "base/field.h"
-#include "codec/utf8.h"
-#include "node/images/credential_providers.h"
-#include "node/plugins/cdi.h"
-#include "node/plugins/dra_health.h"
-#include "node/plugins/plugins_int.h"
+#include "lib/base/assert.h"
+#include "lib/base/field.h"
+#include "lib/codec/utf8.h"
+#include "node/kubelet/images/credential_providers.h"
+#include "node/kubelet/plugins/cdi.h"
+#include "node/kubelet/plugins/dra_health.h"
+#include "node/kubelet/plugins/plugins_int.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -2,8 +2,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/assert.h"
-#include "link/runtime_msg.h"
+#include "lib/base/assert.h"
+#include "lib/ipc/runtime_msg.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 

@@ -1,7 +1,7 @@
 /* Any file as keelson.yaml: what is salvaged of it is valid, and has no join token. */
-#include "base/assert.h"
-#include "config/config.h"
-#include "rescue/salvage.h"
+#include "lib/base/assert.h"
+#include "machine/config/config.h"
+#include "machine/rescue/salvage.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

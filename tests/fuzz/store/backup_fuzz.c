@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "store/backup/backup_int.h"
-#include "store/crc32c.h"
-#include "store/disk/format.h"
+#include "controlplane/store/backup/backup_int.h"
+#include "controlplane/store/crc32c.h"
+#include "controlplane/store/disk/format.h"
 
 struct input {
     const char *p;

@@ -1,6 +1,6 @@
 /* Answers of an external etcd: whatever they are, what is read lies within them and can be. */
-#include "base/assert.h"
-#include "etcd_store/msg.h"
+#include "lib/base/assert.h"
+#include "controlplane/external_etcd/msg.h"
 
 int LLVMFuzzerTestOneInput(const unsigned char *data, size_t n);
 

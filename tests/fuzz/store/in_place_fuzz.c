@@ -1,7 +1,7 @@
 /* A batch of a restore in place is staged, merged and committed. That may fail, within bounds. */
-#include "store/backup/in_place.h"
-#include "tests/unit/store/sim_disk.c"
-#include "tests/unit/store/sim_node.c"
+#include "controlplane/store/backup/in_place.h"
+#include "tests/unit/controlplane/store/sim_disk.c"
+#include "tests/unit/controlplane/store/sim_node.c"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -6,11 +6,11 @@
  */
 #include <stdlib.h>
 
-#include "store/crc32c.h"
-#include "store/disk/format.h"
-#include "store/disk/journal_int.h"
-#include "tests/unit/store/sim_disk.c" /* test programs of two folders, one disk */
-#include "tests/unit/store/sim_node.c"
+#include "controlplane/store/crc32c.h"
+#include "controlplane/store/disk/format.h"
+#include "controlplane/store/disk/journal_int.h"
+#include "tests/unit/controlplane/store/sim_disk.c" /* test programs of two folders, one disk */
+#include "tests/unit/controlplane/store/sim_node.c"
 
 static const char log_name[] = "log-0000000000000001";
 static const char snapshot_name[] = "snap-0000000000000005";

@@ -4,10 +4,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "store/disk/format.h"
-#include "store/store.h"
-#include "tests/unit/store/sim_disk.c" /* test programs of two folders, one disk */
-#include "tests/unit/store/sim_node.c"
+#include "controlplane/store/disk/format.h"
+#include "controlplane/store/store.h"
+#include "tests/unit/controlplane/store/sim_disk.c" /* test programs of two folders, one disk */
+#include "tests/unit/controlplane/store/sim_node.c"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

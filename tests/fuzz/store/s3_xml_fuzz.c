@@ -2,8 +2,8 @@
  * is unescaped. */
 #include <stdlib.h>
 
-#include "backup/backup_dir.h"
-#include "backup/s3_xml.h"
+#include "controlplane/backup/backup_dir.h"
+#include "controlplane/backup/s3_xml.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

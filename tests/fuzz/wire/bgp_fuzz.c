@@ -1,7 +1,7 @@
 /* Fuzzes the BGP message parser. Whatever it accepts must survive encoding and parsing again. */
 #include <stdlib.h>
 
-#include "bgp/update.h"
+#include "node/bgp/update.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,8 +1,8 @@
 /* A router that connects, sends, closes and waits as it likes. The node writes only what can be
  * read, has routes on one connection at most, and never stops dialling. The first byte: is it
  * passive? Each step: a byte for verb and wire, a number, and that many bytes to send. */
-#include "base/assert.h"
-#include "tests/unit/bgp/router.h"
+#include "lib/base/assert.h"
+#include "tests/unit/node/bgp/router.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

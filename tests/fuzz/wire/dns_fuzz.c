@@ -2,8 +2,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/mem.h"
-#include "dns/message.h"
+#include "lib/base/mem.h"
+#include "node/dns/message.h"
 
 static bool well_formed(struct str m)
 {

@@ -1,6 +1,6 @@
 /* ICMP messages from a peer's pod network. No message is the reply to two requests. */
-#include "base/assert.h"
-#include "wire/echo.h"
+#include "lib/base/assert.h"
+#include "lib/net/echo.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

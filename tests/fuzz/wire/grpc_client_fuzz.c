@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "drivers/net/socket/socket.h"
-#include "wire/http/grpc_client.h"
+#include "lib/net/http/grpc_client.h"
 #include "tests/unit/drivers/steady_poll.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

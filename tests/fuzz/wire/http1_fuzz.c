@@ -4,8 +4,8 @@
 #include <stdint.h>
 #include <stdlib.h>
 
-#include "wire/http/http1.h"
-#include "wire/url.h"
+#include "lib/net/http/http1.h"
+#include "lib/net/url.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

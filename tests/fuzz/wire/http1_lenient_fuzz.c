@@ -3,7 +3,7 @@
  * again. First byte: requests or responses, and the size of the pieces. */
 #include <stdlib.h>
 
-#include "wire/http/http1.h"
+#include "lib/net/http/http1.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

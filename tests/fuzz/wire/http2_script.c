@@ -3,8 +3,8 @@
 
 #include <ctype.h>
 
-#include "base/assert.h"
-#include "base/log.h"
+#include "lib/base/assert.h"
+#include "lib/base/log.h"
 
 enum { STEPS = 48, DIGITS = 16, FRAME_BYTES = 16384, QUEUE_BYTES = 1 << 20, TEXT_BYTES = 126 };
 enum { DATA = 0, HEADERS = 1, SETTINGS = 4, CONTINUATION = 9 };

@@ -19,7 +19,7 @@
 #define TESTS_FUZZ_WIRE_HTTP2_SCRIPT_H
 
 #include "tests/fuzz/simulation.h"
-#include "wire/http/http_client.h"
+#include "lib/net/http/http_client.h"
 
 enum { HTTP2_SCRIPT_PORT = 1 };
 

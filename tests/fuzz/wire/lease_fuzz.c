@@ -2,11 +2,11 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/assert.h"
-#include "base/mem.h"
+#include "lib/base/assert.h"
+#include "lib/base/mem.h"
 #include "drivers/net/lwip/conflict.h"
 #include "drivers/net/lwip/dhcp.h"
-#include "wire/sntp.h"
+#include "lib/net/sntp.h"
 
 #define LABEL "abcdefghijklmnopqrstuvwxyz0123456789-"
 

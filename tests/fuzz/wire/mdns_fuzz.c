@@ -3,7 +3,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "wire/mdns.h"
+#include "lib/net/mdns.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -7,7 +7,7 @@
 
 #include "drivers/net/socket/socket.h"
 #include "tests/unit/drivers/steady_poll.h"
-#include "wire/mux.h"
+#include "lib/net/mux.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

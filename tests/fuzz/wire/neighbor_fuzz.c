@@ -2,8 +2,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "wire/announcer.h"
-#include "wire/vip.h"
+#include "lib/net/announcer.h"
+#include "lib/net/vip.h"
 
 static void check_sent(void *ctx, struct str frame)
 {

@@ -3,10 +3,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/assert.h"
-#include "wire/http/http_proxy.h"
-#include "wire/http/retry_after.h"
-#include "wire/resolve_config.h"
+#include "lib/base/assert.h"
+#include "lib/net/http/http_proxy.h"
+#include "lib/net/http/retry_after.h"
+#include "lib/net/resolve_config.h"
 
 static void look_up(struct str name, struct str text)
 {

@@ -1,6 +1,6 @@
 /* Any bytes as a page: however they come in pieces the result is one, and without addresses nothing changes. */
-#include "base/assert.h"
-#include "front/page.h"
+#include "lib/base/assert.h"
+#include "controlplane/frontend/page.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,7 +1,7 @@
 /* Any file as a node's list of revocations: one that is refused leaves the previous list in force.
  */
-#include "base/assert.h"
-#include "wire/revocation_list.h"
+#include "lib/base/assert.h"
+#include "lib/net/revocation_list.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

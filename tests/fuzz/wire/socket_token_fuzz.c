@@ -1,7 +1,7 @@
 /* Each line is a Sec-WebSocket-Protocol header. No token may be left among the subprotocols. */
 #include <stdlib.h>
 
-#include "front/socket_token.h"
+#include "controlplane/frontend/socket_token.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

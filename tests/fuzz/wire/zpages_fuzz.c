@@ -1,6 +1,6 @@
 /* Any Accept header for /statusz and /flagz: there is a body exactly if there is a content type. */
-#include "base/assert.h"
-#include "wire/zpages.h"
+#include "lib/base/assert.h"
+#include "lib/net/zpages.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -12,8 +12,8 @@
 #include <stdlib.h>
 
 #include "aging.h"
-#include "client/node_certificates.h"
-#include "codec/time.h"
+#include "kube/machine_api/node_certificates.h"
+#include "lib/codec/time.h"
 
 #define MEMBERS "/apis/machine.keelson.dev/v1alpha1/members"
 #define LEASES  "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "aging.h"
-#include "wire/http/http_server.h"
+#include "lib/net/http/http_server.h"
 
 #define AUTHENTICATION \
     "/api/v1/namespaces/kube-system/configmaps/extension-apiserver-authentication"

@@ -2,9 +2,9 @@
 #include <stdio.h>
 
 #include "aging.h"
-#include "base/base64.h"
-#include "client/token_annotation.h"
-#include "codec/jwt.h"
+#include "lib/base/base64.h"
+#include "kube/machine_api/token_annotation.h"
+#include "lib/codec/jwt.h"
 
 #define NAMESPACE "/api/v1/namespaces/default"
 #define ROTATIONS "/apis/machine.keelson.dev/v1alpha1/keyrotations"

@@ -1,10 +1,10 @@
 /* The part of call.h that is linked into the simulated program. */
-#include "base/assert.h"
-#include "base/str_buffer.h"
-#include "machine/agent.h"
-#include "machine/reset.h"
-#include "node/node.h"
-#include "port/file.h"
+#include "lib/base/assert.h"
+#include "lib/base/str_buffer.h"
+#include "machine/agent/agent.h"
+#include "machine/agent/reset.h"
+#include "node/kubelet/node.h"
+#include "lib/port/file.h"
 #include "tests/sim/appliance/call.h"
 #include "tests/sim/world/guest.h"
 
@@ -12,7 +12,7 @@
 
 enum { VERSION_BYTES = 64, MAX_PENDING = 4 };
 
-/* Replaces that of base/version.h. It has no commit, so that a seed keeps its meaning. */
+/* Replaces that of lib/base/version.h. It has no commit, so that a seed keeps its meaning. */
 char keelson_version[VERSION_BYTES] = KEELSON_RELEASE;
 
 static bool is_appliance;

@@ -1,12 +1,12 @@
 /*
  * What makes a simulated machine an appliance. Its supervisor is that of a Linux host, but its
  * machine agent runs as on an appliance, and the simulator serves the operations on boot slots,
- * power and restic (port/machine_operation.h). tests/sim/boot has the real slots and PID 1.
+ * power and restic (lib/port/machine_operation.h). tests/sim/boot has the real slots and PID 1.
  */
 #ifndef TESTS_SIM_APPLIANCE_CALL_H
 #define TESTS_SIM_APPLIANCE_CALL_H
 
-#include "port/machine_operation.h"
+#include "lib/port/machine_operation.h"
 
 /* Has the version of the booted slot, which all processes report. Without it, this is a host. */
 #define BOOTED_RELEASE_FILE "/run/release"

@@ -2,7 +2,7 @@
 #ifndef TESTS_SIM_BOOT_API_H
 #define TESTS_SIM_BOOT_API_H
 
-#include "client/client.h"
+#include "kube/client/client.h"
 #include "tests/sim/boot/sim.h"
 
 /* Objects are found by resource, such as "pods", and name. Namespaces and selectors are ignored.

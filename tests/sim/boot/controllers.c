@@ -1,6 +1,6 @@
 /* The controllers that respond to the node, and the owner's access to its NodeMachine. */
-#include "client/trial.h"
-#include "codec/condition.h"
+#include "kube/machine_api/trial.h"
+#include "lib/codec/condition.h"
 #include "tests/sim/boot/api.h"
 
 enum { TEXT_BYTES = 2048 };

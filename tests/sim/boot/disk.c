@@ -2,9 +2,9 @@
 #include <sys/param.h>
 #include <zlib.h>
 
-#include "base/mem.h"
-#include "install/blank.h"
-#include "port/disk_layout.h"
+#include "lib/base/mem.h"
+#include "machine/install/blank.h"
+#include "lib/port/disk_layout.h"
 #include "tests/sim/boot/sim.h"
 
 /* For partition tables, which are mostly zeros: the real CRC would take a quarter of a run. */

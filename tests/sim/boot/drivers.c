@@ -1,7 +1,7 @@
 /* The drivers and steps that need a real kernel, tool or store. */
 #include <fcntl.h>
 
-#include "codec/backup_partition.h"
+#include "lib/codec/backup_partition.h"
 #include "drivers/boot/boot_disk.h"
 #include "drivers/boot/crash_record.h"
 #include "drivers/boot/device_links.h"
@@ -14,9 +14,9 @@
 #include "drivers/host/inventory.h"
 #include "drivers/install/boot_entry.h"
 #include "drivers/install/target_files.h"
-#include "init/setup/setup_int.h"
-#include "install/blank.h"
-#include "port/file.h"
+#include "machine/init/setup/setup_int.h"
+#include "machine/install/blank.h"
+#include "lib/port/file.h"
 #include "tests/sim/boot/process.h"
 
 #pragma GCC diagnostic ignored "-Wunused-parameter"
@@ -127,7 +127,7 @@ struct json *inventory_disks(struct arena *a, const char *root, dev_t system)
     return list;
 }
 
-/* These two would move megabytes. tests/unit/install has the real ones. */
+/* These two would move megabytes. tests/unit/machine/install has the real ones. */
 int blank_check(const struct gpt_disk *disk, struct blank_samples samples, struct sha256 *digest)
 {
     uint8_t first[SECTOR_BYTES];

@@ -3,13 +3,13 @@
 #include <openssl/pem.h>
 #include <stdlib.h>
 
-#include "codec/little_endian.h"
-#include "config/disk_image/fat_int.h"
+#include "lib/codec/little_endian.h"
+#include "machine/config/disk_image/fat_int.h"
 #include "drivers/boot/efi_boot.h"
 #include "drivers/boot/system_image.h"
 #include "drivers/host/host_paths.h"
-#include "port/disk_layout.h"
-#include "release/manifest.h"
+#include "lib/port/disk_layout.h"
+#include "lib/release/manifest.h"
 #include "tests/sim/boot/sim.h"
 
 enum { FAT_SECTORS = 380, TABLE_SECTORS = 3, MIB_SECTORS = MIB / SECTOR_BYTES };

@@ -1,8 +1,8 @@
 /* What holds in every scenario. loader.c checks the slots, and kernel.c the watchdogs' expiry. */
-#include "port/disk_layout.h"
-#include "port/machine_operation.h"
-#include "port/shutdown.h"
-#include "release/manifest.h"
+#include "lib/port/disk_layout.h"
+#include "lib/port/machine_operation.h"
+#include "lib/port/shutdown.h"
+#include "lib/release/manifest.h"
 #include "tests/sim/boot/sim.h"
 
 enum {

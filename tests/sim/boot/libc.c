@@ -11,7 +11,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "base/mem.h"
+#include "lib/base/mem.h"
 #include "kernel-glue/abi/path.h"
 #include "tests/sim/boot/process.h"
 

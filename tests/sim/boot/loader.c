@@ -1,10 +1,10 @@
 /*
- * The firmware and systemd-boot, after the Boot Loader Specification and without core/slots.
+ * The firmware and systemd-boot, after the Boot Loader Specification and without core/machine/boot_slots.
  * At every power-on, each entry must be a complete release, and one of them must be good.
  */
-#include "install/efi_image.h"
+#include "machine/install/efi_image.h"
 #include "kernel-glue/boot/early.h"
-#include "port/disk_layout.h"
+#include "lib/port/disk_layout.h"
 #include "tests/sim/boot/sim.h"
 
 enum { ENTRIES_MAX = 8, PATH_BYTES = 160 };

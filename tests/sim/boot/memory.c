@@ -1,7 +1,7 @@
 /* The world's memory, which can be saved, and the machine's, which a power cycle frees at once. */
 #include <stdlib.h>
 
-#include "base/mem.h"
+#include "lib/base/mem.h"
 #include "tests/sim/boot/sim.h"
 #include "tests/sim/runtime/host/containers.h"
 

@@ -1,10 +1,10 @@
 /* What the real `node` process gets in place of its certificates and its HTTPS client. */
 #include <sys/utsname.h>
 
-#include "join/api_client.h"
-#include "machine/parts.h"
-#include "port/probe_image.h"
-#include "port/tls.h"
+#include "controlplane/join/api_client.h"
+#include "machine/agent/parts.h"
+#include "lib/port/probe_image.h"
+#include "lib/port/tls.h"
 #include "tests/sim/boot/api.h"
 #include "tests/sim/boot/process.h"
 

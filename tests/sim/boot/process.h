@@ -2,8 +2,8 @@
 #ifndef TESTS_SIM_BOOT_PROCESS_H
 #define TESTS_SIM_BOOT_PROCESS_H
 
-#include "link/start_msg.h"
-#include "port/poll.h"
+#include "lib/ipc/start_msg.h"
+#include "lib/port/poll.h"
 #include "tests/sim/boot/sim.h"
 
 enum { FDS_MAX = 96, ARGS_MAX = 10 };

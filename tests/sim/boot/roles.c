@@ -1,12 +1,12 @@
 /* The supervised processes: `node`, the fake `runtime`, and models of the others. */
-#include "config/config.h"
+#include "machine/config/config.h"
 #include "drivers/loop/epoll.h"
 #include "drivers/net/socket/socket.h"
 #include "kernel-glue/boot/spawn.h"
-#include "link/role_exit.h"
-#include "main/node_role.h"
-#include "main/runtime_role.h"
-#include "port/file.h"
+#include "lib/ipc/role_exit.h"
+#include "cmd/main/node_role.h"
+#include "cmd/main/runtime_role.h"
+#include "lib/port/file.h"
 #include "tests/sim/boot/process.h"
 #include "tests/sim/runtime/host/containers.h"
 

@@ -4,8 +4,8 @@
  */
 #include <signal.h>
 
-#include "link/runtime_serve.h"
-#include "release/manifest.h"
+#include "lib/ipc/runtime_serve.h"
+#include "lib/release/manifest.h"
 #include "tests/sim/boot/process.h"
 #include "tests/sim/runtime/fake.h"
 #include "tests/sim/runtime/host/containers.h"

@@ -1,9 +1,9 @@
 /* What the owner does, and what must come of it. See struct scenario. */
 #include <stdlib.h>
 
-#include "codec/backup_partition.h"
-#include "config/config_sources.h"
-#include "port/disk_layout.h"
+#include "lib/codec/backup_partition.h"
+#include "machine/config/config_sources.h"
+#include "lib/port/disk_layout.h"
 #include "tests/sim/boot/process.h"
 
 static bool is_ready(void)

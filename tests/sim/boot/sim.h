@@ -4,7 +4,7 @@
  * start of a container and signal to one, the kubelet's registration and shutdown, and each write
  * of the NodeMachine. It then runs again for each point and each fault that applies there.
  *
- * Real: PID 1 from init_main (core/boot, the supervisor), its setup steps and operations, the code
+ * Real: PID 1 from init_main (core/machine/boot, the supervisor), its setup steps and operations, the code
  * for slots, FAT, GPT, atomic files, erasing, signatures and configuration, the installer's choice
  * and layout of a disk, and the `node` process from node_role_run, with the kubelet and the machine
  * agent. It runs one pod, and in a trial the probe pod, on the fake runtime of tests/sim/runtime.
@@ -26,9 +26,9 @@
 #ifndef TESTS_SIM_BOOT_SIM_H
 #define TESTS_SIM_BOOT_SIM_H
 
-#include "base/str_buffer.h"
-#include "base/version.h"
-#include "codec/json.h"
+#include "lib/base/str_buffer.h"
+#include "lib/base/version.h"
+#include "lib/codec/json.h"
 #include "tests/sim/boot/storage.h"
 #include "tests/sim/runtime/table.h"
 #include "tests/sim/world/simulation.h"

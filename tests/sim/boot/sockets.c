@@ -5,10 +5,10 @@
 #include <sys/param.h>
 #include <sys/socket.h>
 
-#include "base/mem.h"
+#include "lib/base/mem.h"
 #include "kernel-glue/boot/spawn.h"
-#include "link/imsg_lossy.h"
-#include "link/imsg_tail.h"
+#include "lib/ipc/imsg_lossy.h"
+#include "lib/ipc/imsg_tail.h"
 #include "tests/sim/boot/process.h"
 
 #pragma GCC diagnostic ignored "-Wunused-parameter"

@@ -2,7 +2,7 @@
 #ifndef TESTS_SIM_BOOT_STORAGE_H
 #define TESTS_SIM_BOOT_STORAGE_H
 
-#include "install/volume.h"
+#include "machine/install/volume.h"
 #include "tests/sim/world/file_system.h"
 
 #define FIRMWARE_FILE "start4.elf" /* on the ESP of a flashed disk */

@@ -1,7 +1,7 @@
 /* See backups.h. */
 #include "tests/sim/cluster/backups.h"
 
-#include "base/assert.h"
+#include "lib/base/assert.h"
 #include "tests/sim/cluster/credentials.h"
 #include "tests/sim/cluster/machines.h"
 #include "tests/sim/cluster/pods.h"

@@ -7,7 +7,7 @@
 #ifndef TESTS_SIM_CLUSTER_BACKUPS_H
 #define TESTS_SIM_CLUSTER_BACKUPS_H
 
-#include "codec/json.h"
+#include "lib/codec/json.h"
 
 void backups_download(void); /* a new backup, to the workstation */
 void backups_create(void);   /* a Backup object */

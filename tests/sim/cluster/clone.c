@@ -3,7 +3,7 @@
 
 #include <signal.h>
 
-#include "codec/time.h"
+#include "lib/codec/time.h"
 #include "tests/sim/cluster/backups.h"
 #include "tests/sim/cluster/machines.h"
 

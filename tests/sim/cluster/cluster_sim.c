@@ -11,8 +11,8 @@
 #include <stdlib.h>
 #include <sys/resource.h>
 
-#include "base/map.h"
-#include "base/str_buffer.h"
+#include "lib/base/map.h"
+#include "lib/base/str_buffer.h"
 #include "tests/sim/cluster/owner.h"
 #include "tests/sim/cluster/round.h"
 #include "tests/sim/cluster/snapshot.h"

@@ -3,8 +3,8 @@
 
 #include <stdlib.h>
 
-#include "codec/condition.h"
-#include "codec/json_format.h"
+#include "lib/codec/condition.h"
+#include "lib/codec/json_format.h"
 #include "tests/sim/cluster/owner.h"
 
 #define CONFIGURATIONS MACHINE_API "/nodeconfigurations"

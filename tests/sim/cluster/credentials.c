@@ -1,9 +1,9 @@
 /* See credentials.h. */
 #include "tests/sim/cluster/credentials.h"
 
-#include "base/assert.h"
-#include "codec/condition.h"
-#include "codec/json_format.h"
+#include "lib/base/assert.h"
+#include "lib/codec/condition.h"
+#include "lib/codec/json_format.h"
 #include "tests/sim/cluster/machines.h"
 #include "tests/sim/runtime/host/containers.h"
 

@@ -3,7 +3,7 @@
 
 #include <signal.h>
 
-#include "codec/condition.h"
+#include "lib/codec/condition.h"
 #include "tests/sim/cluster/backups.h"
 #include "tests/sim/cluster/encryption.h"
 #include "tests/sim/cluster/pods.h"

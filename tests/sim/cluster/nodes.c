@@ -1,7 +1,7 @@
 /* See nodes.h. */
 #include "tests/sim/cluster/nodes.h"
 
-#include "codec/json_format.h"
+#include "lib/codec/json_format.h"
 #include "tests/sim/cluster/backups.h"
 #include "tests/sim/cluster/credentials.h"
 #include "tests/sim/cluster/machines.h"

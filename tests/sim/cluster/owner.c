@@ -3,8 +3,8 @@
 
 #include <stdio.h>
 
-#include "base/assert.h"
-#include "codec/json_format.h"
+#include "lib/base/assert.h"
+#include "lib/codec/json_format.h"
 #include "tests/sim/cluster/machines.h"
 
 enum { WAIT_S = 720, MAX_POLL_S = 10, AVOID_S = 15, COMMAND_S = 120, MAX_WORDS = 24 };

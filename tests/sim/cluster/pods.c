@@ -1,7 +1,7 @@
 /* See pods.h. */
 #include "tests/sim/cluster/pods.h"
 
-#include "codec/condition.h"
+#include "lib/codec/condition.h"
 #include "tests/sim/cluster/machines.h"
 #include "tests/sim/cluster/volumes.h"
 #include "tests/sim/cluster/workloads.h"

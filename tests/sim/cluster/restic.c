@@ -3,8 +3,8 @@
 
 #include <stdlib.h>
 
-#include "base/assert.h"
-#include "base/map.h"
+#include "lib/base/assert.h"
+#include "lib/base/map.h"
 #include "tests/sim/cluster/machines.h"
 #include "tests/sim/cluster/volumes.h"
 

@@ -3,9 +3,9 @@
 
 #include <signal.h>
 
-#include "base/assert.h"
+#include "lib/base/assert.h"
 #include "keelson_version.h"
-#include "release/manifest.h"
+#include "lib/release/manifest.h"
 
 enum { MAX_STAGING_MS = 10000, MAX_FIRMWARE_S = 15, SLOW_FIRMWARE_S = 90 };
 
@@ -19,7 +19,7 @@ struct slot {
 static struct disk_state {
     struct slot slots[2];
     int booted;
-    struct json *attempt; /* as in core/slots/slots.h; or NULL */
+    struct json *attempt; /* as in core/machine/boot_slots/slots.h; or NULL */
     const char *node;     /* its name at the activation */
     int64_t trial_end_ns;
     bool timed_out, reboots, erases;

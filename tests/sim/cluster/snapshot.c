@@ -7,7 +7,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "tests/sim/world/simulation.h"
 
 enum { MAX_CPU_S = 300 }; /* of a test; it ends a process that spins */

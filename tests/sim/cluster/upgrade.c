@@ -1,7 +1,7 @@
 /* See upgrade.h. */
 #include "tests/sim/cluster/upgrade.h"
 
-#include "codec/json_format.h"
+#include "lib/codec/json_format.h"
 #include "tests/sim/cluster/nodes.h"
 #include "tests/sim/cluster/slots.h"
 

@@ -7,7 +7,7 @@
 #ifndef TESTS_SIM_CLUSTER_VOLUMES_H
 #define TESTS_SIM_CLUSTER_VOLUMES_H
 
-#include "codec/json.h"
+#include "lib/codec/json.h"
 #include "tests/sim/runtime/host/containers.h"
 
 struct volume {

@@ -11,7 +11,7 @@
 #ifndef TESTS_SIM_CLUSTER_WORKLOADS_H
 #define TESTS_SIM_CLUSTER_WORKLOADS_H
 
-#include "codec/json.h"
+#include "lib/codec/json.h"
 
 #define CLAIM_TEMPLATE "data"
 

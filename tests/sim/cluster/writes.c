@@ -4,8 +4,8 @@
 #include <ctype.h>
 #include <stdlib.h>
 
-#include "base/assert.h"
-#include "codec/json_format.h"
+#include "lib/base/assert.h"
+#include "lib/codec/json_format.h"
 #include "tests/sim/cluster/machines.h"
 
 #define WRITES "/api/v1/namespaces/writes/configmaps"

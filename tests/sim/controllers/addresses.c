@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "tests/sim/controllers/requests.h"
-#include "wire/mdns.h"
+#include "lib/net/mdns.h"
 
 enum { PEER_PORT = 2380, FIRST_FREE_OCTET = 20, FREE_OCTETS = 24, PROBING_MS = 5000 };
 

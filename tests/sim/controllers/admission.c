@@ -1,7 +1,7 @@
 /* See admission.h. */
 #include "tests/sim/controllers/admission.h"
 
-#include "base/limits.h"
+#include "lib/base/limits.h"
 #include "tests/sim/controllers/requests.h"
 
 #define ADMISSION_API  "/apis/admissionregistration.k8s.io/v1/"

@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <sys/resource.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "tests/sim/cluster/snapshot.h"
 #include "tests/sim/controllers/scenarios.h"
 #include "tests/sim/world/world.h"

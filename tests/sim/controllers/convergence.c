@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "codec/condition.h"
+#include "lib/codec/condition.h"
 #include "tests/sim/cluster/pods.h"
 #include "tests/sim/cluster/volumes.h"
 #include "tests/sim/controllers/fleet.h"

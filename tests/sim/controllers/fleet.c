@@ -1,7 +1,7 @@
 /* See fleet.h. */
 #include "tests/sim/controllers/fleet.h"
 
-#include "base/assert.h"
+#include "lib/base/assert.h"
 #include "tests/sim/controllers/informers.h"
 #include "tests/sim/controllers/requests.h"
 

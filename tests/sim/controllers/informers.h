@@ -6,7 +6,7 @@
 #ifndef TESTS_SIM_CONTROLLERS_INFORMERS_H
 #define TESTS_SIM_CONTROLLERS_INFORMERS_H
 
-#include "codec/json.h"
+#include "lib/codec/json.h"
 
 enum kind {
     DEPLOYMENTS,

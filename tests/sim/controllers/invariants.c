@@ -1,8 +1,8 @@
 /* See invariants.h. */
 #include "tests/sim/controllers/invariants.h"
 
-#include "codec/condition.h"
-#include "port/net_prefix.h"
+#include "lib/codec/condition.h"
+#include "lib/port/net_prefix.h"
 #include "tests/sim/cluster/pods.h"
 #include "tests/sim/controllers/fleet.h"
 #include "tests/sim/controllers/informers.h"

@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "base/limits.h"
+#include "lib/base/limits.h"
 #include "tests/sim/controllers/admission.h"
 #include "tests/sim/controllers/requests.h"
 

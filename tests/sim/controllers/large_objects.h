@@ -7,7 +7,7 @@
 #ifndef TESTS_SIM_CONTROLLERS_LARGE_OBJECTS_H
 #define TESTS_SIM_CONTROLLERS_LARGE_OBJECTS_H
 
-#include "base/str.h"
+#include "lib/base/str.h"
 
 enum { SECRETS = 4 }; /* large0 to large3, whose label `version` determines their content */
 

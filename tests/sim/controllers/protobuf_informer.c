@@ -1,7 +1,7 @@
 /* See protobuf_informer.h. */
 #include "tests/sim/controllers/protobuf_informer.h"
 
-#include "codec/protowire.h"
+#include "lib/codec/protowire.h"
 #include "tests/sim/controllers/admission.h"
 #include "tests/sim/controllers/large_objects.h"
 #include "tests/sim/controllers/requests.h"

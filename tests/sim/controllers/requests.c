@@ -3,8 +3,8 @@
 
 #include <stdlib.h>
 
-#include "base/limits.h"
-#include "codec/yaml/yaml.h"
+#include "lib/base/limits.h"
+#include "lib/codec/yaml/yaml.h"
 
 enum { TIMEOUT_MS = 4000 };
 

@@ -4,7 +4,7 @@
 #include <signal.h>
 #include <stdlib.h>
 
-#include "store/peers/keepalive.h"
+#include "controlplane/store/peers/keepalive.h"
 #include "tests/sim/cluster/faults.h"
 #include "tests/sim/cluster/nodes.h"
 #include "tests/sim/cluster/pods.h"

@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <valgrind/callgrind.h>
 
-#include "codec/condition.h"
+#include "lib/codec/condition.h"
 #include "tests/sim/runtime/host/containers.h"
 #include "tests/sim/world/api.h"
 

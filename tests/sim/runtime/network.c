@@ -3,9 +3,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "base/assert.h"
-#include "base/mem.h"
-#include "port/check_socket.h"
+#include "lib/base/assert.h"
+#include "lib/base/mem.h"
+#include "lib/port/check_socket.h"
 #include "tests/sim/runtime/fake.h"
 
 enum { QUERY_BYTES = 512, HEADER_BYTES = 12, OPT_RECORD_BYTES = 11 };

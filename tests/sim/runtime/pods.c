@@ -2,10 +2,10 @@
 #include <limits.h>
 #include <signal.h>
 
-#include "base/limits.h"
-#include "base/str_buffer.h"
-#include "codec/json.h"
-#include "port/probe_image.h"
+#include "lib/base/limits.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/json.h"
+#include "lib/port/probe_image.h"
 #include "tests/sim/runtime/fake.h"
 
 enum { CRASH_POLL_MS = 1000, PROBE_MS = 100, DEFAULT_STOP_MS = 200 };

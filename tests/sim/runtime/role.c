@@ -1,8 +1,8 @@
-/* Replaces core/main/runtime_role.c; see fake.h. */
-#include "base/assert.h"
-#include "link/runtime_serve.h"
-#include "main/runtime_role.h"
-#include "port/file.h"
+/* Replaces core/cmd/main/runtime_role.c; see fake.h. */
+#include "lib/base/assert.h"
+#include "lib/ipc/runtime_serve.h"
+#include "cmd/main/runtime_role.h"
+#include "lib/port/file.h"
 #include "tests/sim/runtime/fake.h"
 #include "tests/sim/world/guest.h"
 

@@ -3,13 +3,13 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "drivers/volume/deleted.h"
 #include "kernel-glue/abi/path.h"
-#include "port/disk_space.h"
-#include "port/file.h"
-#include "port/volume_copy_call.h"
-#include "port/volume_dir.h"
+#include "lib/port/disk_space.h"
+#include "lib/port/file.h"
+#include "lib/port/volume_copy_call.h"
+#include "lib/port/volume_dir.h"
 #include "tests/sim/runtime/fake.h"
 
 static const struct runtime_result success = {0, ""};

@@ -6,7 +6,7 @@
 #ifndef TESTS_SIM_RUNTIME_TABLE_H
 #define TESTS_SIM_RUNTIME_TABLE_H
 
-#include "port/runtime.h"
+#include "lib/port/runtime.h"
 
 enum { TABLE_PODS = 96, TABLE_CONTAINERS = 256, TABLE_TEXT = 128 };
 

@@ -1,5 +1,5 @@
 /* Renames, revocations and pods' tokens do not depend on a correct clock. */
-#include "codec/json_format.h"
+#include "lib/codec/json_format.h"
 #include "tests/sim/scenarios/observe.h"
 
 enum { CLOCK_ERROR_S = 7200 };

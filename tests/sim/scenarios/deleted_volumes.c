@@ -1,5 +1,5 @@
 /* Deleted local volumes: their day, their return, and what shortens it. */
-#include "storage/storage.h"
+#include "kube/volume/storage.h"
 #include "tests/sim/cluster/volumes.h"
 #include "tests/sim/scenarios/observe.h"
 

@@ -4,8 +4,8 @@
 #include <regex.h>
 #include <stdarg.h>
 
-#include "base/assert.h"
-#include "base/str_buffer.h"
+#include "lib/base/assert.h"
+#include "lib/base/str_buffer.h"
 
 enum { MIN_POLL_MS = 50, MAX_POLL_MS = 1000, MAX_REASON_BYTES = 2048 };
 

@@ -1,5 +1,5 @@
 /* Trials of `firewall:`, which need an administrator's confirmation. No packet is filtered. */
-#include "codec/json_format.h"
+#include "lib/codec/json_format.h"
 #include "tests/sim/scenarios/rollout.h"
 
 #define FIREWALL "nodeName: node1, config: {firewall: {nodes: [10.0.0.0/24]}}"

@@ -1,7 +1,7 @@
 /* Joining a cluster. */
 #include <signal.h>
 
-#include "codec/json_format.h"
+#include "lib/codec/json_format.h"
 #include "tests/sim/cluster/nodes.h"
 #include "tests/sim/scenarios/observe.h"
 

@@ -1,7 +1,7 @@
 /* Node Leases, which are renewed every 10 seconds and last for 50, and the store's leader. */
 #include <signal.h>
 
-#include "codec/condition.h"
+#include "lib/codec/condition.h"
 #include "tests/sim/scenarios/observe.h"
 
 static const char *ready_of(const struct machine *m)

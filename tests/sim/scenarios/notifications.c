@@ -1,6 +1,6 @@
 /* What a Notifier sends, and when. The problems are Nodes that are not Ready, and the receivers run
  * on the workstation. */
-#include "codec/time.h"
+#include "lib/codec/time.h"
 #include "tests/sim/scenarios/observe.h"
 
 #define NOTIFIERS MACHINE_API "/notifiers/"

@@ -1,7 +1,7 @@
 /* See observe.h. */
 #include "tests/sim/scenarios/observe.h"
 
-#include "codec/condition.h"
+#include "lib/codec/condition.h"
 
 enum { MAX_TEXT_BYTES = 1 << 20 };
 

@@ -1,5 +1,5 @@
 /* Restores after the loss of the control plane, and in place with each kind of workload. */
-#include "codec/time.h"
+#include "lib/codec/time.h"
 #include "tests/sim/cluster/nodes.h"
 #include "tests/sim/cluster/pods.h"
 #include "tests/sim/scenarios/observe.h"

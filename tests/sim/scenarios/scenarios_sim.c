@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <sys/resource.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "tests/sim/cluster/nodes.h"
 #include "tests/sim/cluster/pods.h"
 #include "tests/sim/cluster/snapshot.h"

@@ -1,7 +1,7 @@
 /* Configuration trials that fail because of the node: its processes, addresses or network. */
 #include <signal.h>
 
-#include "port/probe_image.h"
+#include "lib/port/probe_image.h"
 #include "tests/sim/scenarios/rollout.h"
 
 #define VIP_ELSEWHERE "config: {network: {virtual_ip: 198.51.100.7}}"

@@ -1,7 +1,7 @@
 /* The order of an Upgrade, how it ends, and what it leaves behind. */
 #include <signal.h>
 
-#include "codec/json_format.h"
+#include "lib/codec/json_format.h"
 #include "tests/sim/cluster/nodes.h"
 #include "tests/sim/scenarios/upgrading.h"
 

@@ -1,7 +1,7 @@
 /* See upgrading.h. */
 #include "tests/sim/scenarios/upgrading.h"
 
-#include "codec/json_format.h"
+#include "lib/codec/json_format.h"
 #include "tests/sim/cluster/maintenance.h"
 #include "tests/sim/cluster/nodes.h"
 

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "../partition.h"
-#include "store/disk/journal_int.h"
+#include "controlplane/store/disk/journal_int.h"
 
 /* ---- faults ---- */
 

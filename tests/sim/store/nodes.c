@@ -1,15 +1,15 @@
 /* Replicas with simulated clocks, disks and a network: in order between two nodes, or lost. */
 #include "sim.h"
 
-#include "base/arena.h"
-#include "base/limits.h"
+#include "lib/base/arena.h"
+#include "lib/base/limits.h"
 
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "store/peers/peer_link.h"
+#include "controlplane/store/peers/peer_link.h"
 
 int64_t draw_due(int64_t within_ns)
 {

@@ -3,11 +3,11 @@
 #define TESTS_SIM_SIM_H
 
 #include "history.h"
-#include "store/peers/peers.h"
-#include "store/store_int.h" /* for the report of a failure */
+#include "controlplane/store/peers/peers.h"
+#include "controlplane/store/store_int.h" /* for the report of a failure */
 #include "../world/simulation.h"
 #include "../world/streams.h"
-#include "tests/unit/store/sim_disk.h"
+#include "tests/unit/controlplane/store/sim_disk.h"
 
 enum { NODES_MAX = 7, CLIENTS = 10, NONE = -1, PEERS_PORT = 2380, LARGE_VALUE_BYTES = 256 * 1024 };
 /* Messages and clients come at multiples of this, so that a node's turn takes in several, as it does

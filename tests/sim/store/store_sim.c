@@ -12,15 +12,15 @@
  */
 #include "sim.h"
 
-#include "base/arena.h"
-#include "base/limits.h"
+#include "lib/base/arena.h"
+#include "lib/base/limits.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
-#include "base/log.h"
+#include "lib/base/log.h"
 
 /* ---- time ---- */
 

@@ -1,7 +1,7 @@
 /* See api.h. One task runs the event loop of all clients. */
 #include "api.h"
 
-#include "client/https.h"
+#include "kube/client/https.h"
 #include "kernel.h"
 
 enum { REQUEST_MS = 12 * 1000, BODY_BYTES = 1 << 28 };

@@ -2,9 +2,9 @@
 #ifndef TESTS_SIM_WORLD_API_H
 #define TESTS_SIM_WORLD_API_H
 
-#include "cli/kubeconfig.h"
-#include "client/client.h"
-#include "wire/http/http_server.h"
+#include "cmd/cli/kubeconfig.h"
+#include "kube/client/client.h"
+#include "lib/net/http/http_server.h"
 #include "world.h"
 
 enum { API_PORT = 6443 };

@@ -8,9 +8,9 @@
 
 #include <sys/stat.h>
 
-#include "base/list.h"
-#include "base/prng.h"
-#include "base/str.h"
+#include "lib/base/list.h"
+#include "lib/base/prng.h"
+#include "lib/base/str.h"
 
 /* Zeros follow `filled` up to `size`: most of what is allocated is never written. */
 struct sparse_bytes {

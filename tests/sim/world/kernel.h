@@ -14,7 +14,7 @@
 #include <sys/statfs.h>
 #include <sys/syscall.h>
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 #include "file_system.h"
 #include "streams.h"
 #include "world.h"

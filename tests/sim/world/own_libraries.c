@@ -3,7 +3,7 @@
 #include <sys/types.h>
 #include <time.h>
 
-#include "base/version.h"
+#include "lib/base/version.h"
 #include "keelson_version.h"
 #include "world.h"
 

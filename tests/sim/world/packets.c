@@ -4,7 +4,7 @@
 #include <sys/ioctl.h>
 
 #include "kernel.h"
-#include "wire/neighbor.h"
+#include "lib/net/neighbor.h"
 
 struct packet_socket {
     struct file file;

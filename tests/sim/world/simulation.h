@@ -2,8 +2,8 @@
 #ifndef TESTS_SIM_WORLD_SIMULATION_H
 #define TESTS_SIM_WORLD_SIMULATION_H
 
-#include "base/arena.h"
-#include "base/prng.h"
+#include "lib/base/arena.h"
+#include "lib/base/prng.h"
 
 #define MS      1000000ll
 #define SECOND  (1000 * MS)

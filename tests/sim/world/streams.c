@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/list.h"
-#include "base/prng.h"
+#include "lib/base/list.h"
+#include "lib/base/prng.h"
 
 enum { FD_FIRST = 1 << 20, FDS = 4096 };
 #define MS 1000000ll

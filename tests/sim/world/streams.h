@@ -10,8 +10,8 @@
 #ifndef TESTS_SIM_STREAMS_H
 #define TESTS_SIM_STREAMS_H
 
-#include "port/net.h"
-#include "port/poll.h"
+#include "lib/port/net.h"
+#include "lib/port/poll.h"
 
 enum { STREAMS_HOSTS = 8 };
 

@@ -10,7 +10,7 @@
 #ifndef TESTS_SIM_WORLD_WORLD_H
 #define TESTS_SIM_WORLD_WORLD_H
 
-#include "port/net.h"
+#include "lib/port/net.h"
 #include "simulation.h"
 
 /* A machine is a number. Machine i has the address 10.0.0.(i+1) on eth0 and the host name

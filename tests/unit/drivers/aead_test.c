@@ -6,7 +6,7 @@
 #include <cmocka.h>
 #include <string.h>
 
-#include "port/key_wrap.h"
+#include "lib/port/key_wrap.h"
 
 static const uint8_t zeros[32];
 

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "port/tls.h"
+#include "lib/port/tls.h"
 
 struct fixture {
     struct buf ca_pem, cert_pem, key_pem;

@@ -14,9 +14,9 @@
 #include <unistd.h>
 
 #include "drivers/crypto/openssl_util.h"
-#include "port/hash/sha512.h"
-#include "port/pod_key.h"
-#include "port/signature.h"
+#include "lib/port/hash/sha512.h"
+#include "lib/port/pod_key.h"
+#include "lib/port/signature.h"
 
 enum { TEXT_BYTES = 16384, SIGNATURE_BYTES = 1024, DAY_S = 86400 };
 #define MESSAGE STR("header.payload")

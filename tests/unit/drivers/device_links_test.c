@@ -17,7 +17,7 @@
 #include "drivers/boot/device_links.h"
 #include "drivers/boot/tool.h"
 #include "kernel-glue/boot/uevent.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 #include "tests/lib/needs.h"
 
 #define RECORD "/run/udev/data/b8:0"

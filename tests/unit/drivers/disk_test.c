@@ -11,8 +11,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/mem.h"
-#include "port/disk_dir.h"
+#include "lib/base/mem.h"
+#include "lib/port/disk_dir.h"
 
 struct fixture {
     char path[64];

@@ -14,7 +14,7 @@
 #include "drivers/netif/netif.h"
 #include "drivers/rules/dns_port.h"
 #include "drivers/rules/rules.h"
-#include "port/dns_socket.h"
+#include "lib/port/dns_socket.h"
 #include "tests/lib/needs.h"
 #include "tests/lib/waiting.h"
 

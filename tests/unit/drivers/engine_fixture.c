@@ -14,7 +14,7 @@
 
 #include "drivers/runtime/engine.h"
 #include "kernel-glue/abi/path.h"
-#include "oci/spec.h"
+#include "node/oci/spec.h"
 #include "own_cgroup.h"
 #include "steady_poll.h"
 

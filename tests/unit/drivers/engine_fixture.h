@@ -9,8 +9,8 @@
 #include <cmocka.h>
 
 #include "drivers/runtime/engine.h"
-#include "link/runtime_link.h"
-#include "link/runtime_serve.h"
+#include "lib/ipc/runtime_link.h"
+#include "lib/ipc/runtime_serve.h"
 
 #define TEST_UID "11111111-2222-3333-4444-555555555555"
 

@@ -5,7 +5,7 @@
 #include <signal.h>
 #include <unistd.h>
 
-#include "base/str_buffer.h"
+#include "lib/base/str_buffer.h"
 #include "tests/lib/needs.h"
 #include "tests/lib/waiting.h"
 

@@ -9,9 +9,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "codec/json.h"
+#include "lib/codec/json.h"
 #include "drivers/launch/users.h"
-#include "loop/liveness.h"
+#include "lib/loop/liveness.h"
 #include "tests/lib/needs.h"
 #include "tests/lib/waiting.h"
 

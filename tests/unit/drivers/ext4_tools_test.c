@@ -10,7 +10,7 @@
 
 #include "drivers/boot/tool.h"
 #include "kernel-glue/abi/path.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 #define LOG "lost+found/" EXT4_REPAIR_LOG
 

@@ -11,7 +11,7 @@
 #include "drivers/host/faults.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/boot/disk_commands.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 #define SATA "ata1/host0/target0:0:0/0:0:0:0/block/sda"
 #define USB  "usb1/1-1/1-1:1.0/host1/target1:0:0/1:0:0:0/block/sdb"

@@ -1,4 +1,4 @@
-/* port/fd.h, port/message_socket.h and port/device_node.h, on the kernel. */
+/* lib/port/fd.h, lib/port/message_socket.h and lib/port/device_node.h, on the kernel. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,10 +8,10 @@
 #include <fcntl.h>
 #include <sys/socket.h>
 
-#include "port/device_node.h"
-#include "port/fd.h"
-#include "port/file.h"
-#include "port/message_socket.h"
+#include "lib/port/device_node.h"
+#include "lib/port/fd.h"
+#include "lib/port/file.h"
+#include "lib/port/message_socket.h"
 
 static int file_of(struct str content)
 {

@@ -11,7 +11,7 @@
 #include <cmocka.h>
 
 #include "drivers/file/replace.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 static int make_dir(char *path)
 {

@@ -13,7 +13,7 @@
 #include "drivers/host/identity.h"
 #include "drivers/host/storage_names.h"
 #include "kernel-glue/abi/path.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 /* One directory serves as the state partition and as /sys. */
 struct machine {

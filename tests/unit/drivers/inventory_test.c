@@ -9,7 +9,7 @@
 #include "drivers/boot/sysfs.h"
 #include "drivers/host/inventory.h"
 #include "kernel-glue/abi/path.h"
-#include "port/file.h"
+#include "lib/port/file.h"
 
 #define PCI     "sys/devices/pci0000:00/"
 #define VIRTUAL "sys/devices/virtual/"

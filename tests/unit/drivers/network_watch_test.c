@@ -14,7 +14,7 @@
 
 #include "drivers/netif/tunnel.h"
 #include "kernel-glue/netlink/ipvs.h"
-#include "port/rules.h"
+#include "lib/port/rules.h"
 #include "tests/lib/needs.h"
 #include "tests/lib/rule_ids.h"
 #include "tests/lib/waiting.h"

@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 #include "drivers/runtime/overlay.h"
 #include "kernel-glue/abi/path.h"
 #include "tests/lib/needs.h"

@@ -10,11 +10,11 @@
 
 #include <cmocka.h>
 
-#include "base/buf.h"
-#include "base/mem.h"
+#include "lib/base/buf.h"
+#include "lib/base/mem.h"
 #include "drivers/net/socket/socket.h"
-#include "port/crypto.h"
-#include "store/peers/peer_link.h"
+#include "lib/port/crypto.h"
+#include "controlplane/store/peers/peer_link.h"
 #include "tests/unit/drivers/steady_poll.h"
 
 enum { A = 0xa1, B = 0xb2, STRANGER = 0xc3 };

@@ -3,7 +3,7 @@
 
 #include <arpa/inet.h>
 
-#include "base/prng.h"
+#include "lib/base/prng.h"
 
 const char *ref_address(int end, bool six)
 {

@@ -5,7 +5,7 @@
 #ifndef TESTS_UNIT_DRIVERS_POLICY_REFERENCE_H
 #define TESTS_UNIT_DRIVERS_POLICY_REFERENCE_H
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 
 enum { REF_PODS = 6, REF_ENDS = REF_PODS + 2, REF_NAMESPACES = 3, REF_POLICIES = 4, REF_MOST = 3 };
 enum { REF_PORT = 8000, REF_PORTS = 3 };

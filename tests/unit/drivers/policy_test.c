@@ -22,10 +22,10 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "client/address_group.h"
+#include "kube/machine_api/address_group.h"
 #include "drivers/netif/netif.h"
 #include "drivers/rules/policy.h"
-#include "node/policy/policy_table.h"
+#include "node/kubelet/policy/policy_table.h"
 #include "policy_reference.h"
 #include "tests/lib/needs.h"
 #include "tests/lib/waiting.h"

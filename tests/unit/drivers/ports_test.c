@@ -19,7 +19,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 #include "drivers/netif/netif.h"
 #include "drivers/rules/policy.h"
 #include "drivers/rules/rules.h"

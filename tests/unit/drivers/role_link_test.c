@@ -7,9 +7,9 @@
 
 #include <cmocka.h>
 
-#include "base/prng.h"
+#include "lib/base/prng.h"
 #include "drivers/loop/epoll.h"
-#include "link/role_link.h"
+#include "lib/ipc/role_link.h"
 
 enum { TAG = 1, MAX_BYTES = 60 * 1024 };
 

@@ -14,7 +14,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "base/buf.h"
+#include "lib/base/buf.h"
 #include "drivers/netif/netif.h"
 #include "drivers/rules/rules.h"
 #include "tests/lib/needs.h"

@@ -1,6 +1,6 @@
 /* Service rules with real packets: a pod whose server is reached through a service. */
 #include "engine_fixture.h"
-#include "port/rules.h"
+#include "lib/port/rules.h"
 
 #include <arpa/inet.h>
 #include <stdio.h>

@@ -10,8 +10,8 @@
 #include <unistd.h>
 
 #include "drivers/loop/epoll.h"
-#include "link/runtime_channel.h"
-#include "link/runtime_msg.h"
+#include "lib/ipc/runtime_channel.h"
+#include "lib/ipc/runtime_msg.h"
 
 enum { MESSAGES = 200 };
 

@@ -10,7 +10,7 @@
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 
-#include "port/tls.h"
+#include "lib/port/tls.h"
 
 #define HOST      "app.corp.test"
 #define NAMED     "subjectAltName=DNS:" HOST

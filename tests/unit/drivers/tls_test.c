@@ -8,7 +8,7 @@
 #include <cmocka.h>
 #include <openssl/ssl.h>
 
-#include "port/tls.h"
+#include "lib/port/tls.h"
 
 struct identity {
     struct buf cert, key;

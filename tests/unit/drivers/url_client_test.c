@@ -10,8 +10,8 @@
 
 #include "drivers/net/socket/socket.h"
 #include "steady_poll.h"
-#include "wire/conn.h"
-#include "wire/http/url_client.h"
+#include "lib/net/conn.h"
+#include "lib/net/http/url_client.h"
 
 enum { MAX_PEERS = 256, MAX_REQUESTS = 64, BIG = 24 * 1024 * 1024, CHUNK = 64 * 1024 };
 

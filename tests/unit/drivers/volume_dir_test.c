@@ -1,4 +1,4 @@
-/* The calls of port/volume_dir.h on a real engine, in a mount namespace of the test's own. */
+/* The calls of lib/port/volume_dir.h on a real engine, in a mount namespace of the test's own. */
 #include <errno.h>
 #include <fcntl.h>
 #include <sched.h>
@@ -8,10 +8,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/field.h"
+#include "lib/base/field.h"
 #include "engine_fixture.h"
-#include "port/file.h"
-#include "port/volume_dir.h"
+#include "lib/port/file.h"
+#include "lib/port/volume_dir.h"
 #include "tests/lib/needs.h"
 
 #define VOLUME "pods/" TEST_UID "/volumes/kubernetes.io~csi/pv"

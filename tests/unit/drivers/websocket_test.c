@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "wire/http/websocket.h"
+#include "lib/net/http/websocket.h"
 
 struct seen {
     struct buf bytes;

@@ -17,8 +17,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/log.h"
-#include "base/thread.h"
+#include "lib/base/log.h"
+#include "lib/base/thread.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/boot/confine.h"
 #include "tests/lib/needs.h"

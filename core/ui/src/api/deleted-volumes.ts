@@ -1,4 +1,4 @@
-// The deleted volumes that nodes keep, as core/storage/deleted_volumes.h describes them.
+// The deleted volumes that nodes keep, as core/kube/volume/deleted_volumes.h describes them.
 import { request, requestJson, toApiError } from "./client";
 import { NODE_LABEL } from "./repair";
 import { claims, pathOf, volumes } from "./resources";

@@ -1,4 +1,4 @@
-// Restores a namespace. The server decides (core/api/machine/namespace_restore.h), and this sends
+// Restores a namespace. The server decides (core/controlplane/api/machine/namespace_restore.h), and this sends
 // the requests that it names, as the user.
 import { type BackupFile, batchesOf } from "../model/backup-file";
 import { type Query, type RequestOptions, request, requestJson, sleep, warningsOf } from "./client";

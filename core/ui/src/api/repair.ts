@@ -50,7 +50,7 @@ export async function provision({ metadata }: Claim, node: string, signal: Abort
   throw new Error(`${node} has not provided a volume. The claim's events say why.`);
 }
 
-/** What the archive lacks, from the trailer that core/port/volume_archive.h describes. */
+/** What the archive lacks, from the trailer that core/lib/port/volume_archive.h describes. */
 export async function readTrailer(archive: Blob): Promise<{ warnings: string[]; unreadable: number }> {
   const trailer = /^keelson ([\d ]+) sha256:/.exec(await archive.slice(-TRAILER_BYTES).text());
   if (!trailer?.[1]) throw new Error("The archive was cut short. The node's log may say why.");

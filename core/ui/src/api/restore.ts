@@ -1,4 +1,4 @@
-// A restore in place, by the steps of core/api/machine/backup_restore.c, as `keelson restore --in-place` does it.
+// A restore in place, by the steps of core/controlplane/api/machine/backup_restore.c, as `keelson restore --in-place` does it.
 import { type BackupFile, batchesOf } from "../model/backup-file";
 import { MINUTE_MS, nameSuffix } from "../model/format";
 import { ApiError, loginMessage, now, request, requestJson, sleep, toApiError } from "./client";

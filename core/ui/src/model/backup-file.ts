@@ -1,4 +1,4 @@
-// Reads a backup, whose format core/store/backup/backup.h describes. The passphrase stays in the browser.
+// Reads a backup, whose format core/controlplane/store/backup/backup.h describes. The passphrase stays in the browser.
 import { decompress } from "fzstd";
 
 type Bytes = Uint8Array<ArrayBuffer>;
@@ -97,7 +97,7 @@ async function deriveKey(section: Section | undefined, passphrase: string): Prom
   const [iterations, salt, id, proof] = [seal.number(4), seal.take(16), seal.take(16), seal.take(32)];
   check(iterations > 0 && iterations <= MAX_ROUNDS);
   const purpose = (name: string): Bytes => Uint8Array.of(...utf8.encode(name), ...id);
-  // The forms of core/codec/passphrase_text.h.
+  // The forms of core/lib/codec/passphrase_text.h.
   for (const form of new Set([passphrase.trim(), passphrase, `${passphrase.trim()}\n`])) {
     const secret = await subtle.importKey("raw", utf8.encode(form), "PBKDF2", false, ["deriveKey"]);
     const master = await subtle.deriveKey(
@@ -174,7 +174,7 @@ export async function openBackup(bytes: Bytes, passphrase: string): Promise<Back
   };
 }
 
-/** In the form of core/store/backup/in_place.h, each with the number of values up to its end. */
+/** In the form of core/controlplane/store/backup/in_place.h, each with the number of values up to its end. */
 export async function* batchesOf(
   values: ReturnType<BackupFile["values"]>,
 ): AsyncIterable<{ body: Blob; total: number }> {

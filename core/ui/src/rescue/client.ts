@@ -1,4 +1,4 @@
-// Requests to the rescue port. core/rescue/rescue.h has the routes.
+// Requests to the rescue port. core/machine/rescue/rescue.h has the routes.
 import { ApiError, type Query, responseError, sleep, withQuery } from "../api/client";
 import { nameSuffix } from "../model/format";
 import { Store, tabStore } from "../store";

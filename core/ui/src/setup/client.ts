@@ -1,4 +1,4 @@
-// Requests to the installer. core/install/page/page.h has the routes.
+// Requests to the installer. core/machine/install/page/page.h has the routes.
 import { ApiError, type Query, responseError, withQuery } from "../api/client";
 import { Store, tabStore } from "../store";
 

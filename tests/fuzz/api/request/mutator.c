@@ -3,8 +3,8 @@
  * that a script still reaches the controllers when validation rejects a copy. Fields come from the
  * schema, and values from the bounds of their types.
  */
-#include "base/assert.h"
-#include "base/prng.h"
+#include "lib/base/assert.h"
+#include "lib/base/prng.h"
 #include "tests/fuzz/api/request/script.h"
 
 size_t LLVMFuzzerCustomMutator(uint8_t *data, size_t size, size_t max_size, unsigned seed);

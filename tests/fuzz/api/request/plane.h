@@ -2,7 +2,7 @@
 #ifndef TESTS_FUZZ_API_REQUEST_PLANE_H
 #define TESTS_FUZZ_API_REQUEST_PLANE_H
 
-#include "api/local.h"
+#include "controlplane/api/local.h"
 #include "tests/fuzz/simulation.h"
 
 struct plane {

@@ -11,7 +11,7 @@
 #ifndef TESTS_FUZZ_API_REQUEST_SCRIPT_H
 #define TESTS_FUZZ_API_REQUEST_SCRIPT_H
 
-#include "schema/schema.h"
+#include "kube/schema/schema.h"
 
 enum { SCRIPT_STEPS_MAX = 32 };
 

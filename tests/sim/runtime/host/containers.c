@@ -3,7 +3,7 @@
 
 #include <signal.h>
 
-#include "port/volume_copy_call.h"
+#include "lib/port/volume_copy_call.h"
 #include "tests/sim/world/world.h"
 
 static struct pod_table tables[WORLD_MACHINES];

@@ -1,7 +1,7 @@
 /* Applies SMALL_THRESHOLDS_FILE of guest.h, through the linker's --wrap. */
 #include <unistd.h>
 
-#include "main/control/standby.h"
+#include "cmd/main/control/standby.h"
 #include "tests/sim/world/guest.h"
 
 enum { KIB = 1024 };

@@ -1,0 +1,215 @@
+/* `keelson disk usage`, and `keelson image list` and `remove`. */
+#include "cmd/cli/commands.h"
+#include "cmd/cli/repair.h"
+#include "lib/codec/time.h"
+#include "lib/port/deleted_volume.h"
+#include "lib/port/repair.h"
+#include "lib/port/volume_copy_call.h"
+#include "kube/schema/printers/printers.h"
+#include "kube/volume/deleted_volumes.h"
+#include "kube/volume/storage.h"
+
+enum { SHORT_ID_DIGITS = 12 };
+
+static int largest_first(const void *a, const void *b)
+{
+    const int64_t x = json_path_i64(*(const struct json *const *)a, "usedBytes", 0),
+                  y = json_path_i64(*(const struct json *const *)b, "usedBytes", 0);
+    return (x < y) - (x > y);
+}
+
+static const char *size_of(struct arena *a, const struct json *row, const char *key)
+{
+    char text[TERMINAL_SIZE_TEXT];
+    return arena_strdup(a, terminal_size((uint64_t)json_path_i64(row, key, 0), text));
+}
+
+static const char *count_of(struct arena *a, const struct json *row, const char *key)
+{
+    return json_get(row, key) ? arena_printf(a, "%lld", (long long)json_path_i64(row, key, 0))
+                              : "-";
+}
+
+static const char *short_id(struct arena *a, const struct json *image)
+{
+    const char *digits = strchr(json_path_cstr(image, "id"), ':');
+    return arena_printf(a, "%.*s", SHORT_ID_DIGITS, digits ? digits + 1 : "");
+}
+
+static const char *names_of(struct arena *a, const struct json *image)
+{
+    const char *text = "";
+    for (const struct json *n = json_first(json_get(image, "names")); n && text; n = n->next)
+        text = arena_printf(a, "%s%s%s", text, text[0] ? " " : "", json_cstr(n));
+    return text && text[0] ? text : "-";
+}
+
+/* ---- disk usage ---- */
+
+struct owners { /* arrays of objects; NULL if the user may not list them */
+    const struct json *volumes, *pods;
+    const struct json *deleted; /* kube/volume/deleted_volumes.h */
+    int64_t now_ms;
+};
+
+static const char *claim_of(struct arena *a, const struct owners *o, struct str path)
+{
+    if (str_ends(path, STR(REPAIR_IMPORT_SUFFIX)))
+        return "(an import)";
+    if (str_find(path, STR(VOLUME_COPY_INFIX)) >= 0)
+        return "(a copy)";
+    for (const struct json *v = json_first(o->volumes); v; v = v->next)
+        if (str_eq(json_path_str(v, "spec.local.path"), path))
+            return str_is(json_path_str(v, "status.phase"), "Bound")
+                       ? arena_printf(a, "%s/%s", json_path_cstr(v, "spec.claimRef.namespace"),
+                                      json_path_cstr(v, "spec.claimRef.name"))
+                       : "(no claim)";
+    return o->volumes ? "(no PersistentVolume)" : "-";
+}
+
+static const char *former_claim_of(struct arena *a, const struct owners *o, struct str path)
+{
+    const size_t suffix = strlen(DELETED_VOLUME_SUFFIX);
+    const struct json *record =
+        json_get_str(o->deleted, str_make(path.p, path.n > suffix ? path.n - suffix : 0));
+    char age[16];
+    if (!json_get(record, "claim"))
+        return "-";
+    printers_age(age, o->now_ms - time_text_ms(json_path_str(record, "deleted"), o->now_ms));
+    return arena_printf(a, "%s/%s (%s ago)", json_path_cstr(record, "namespace"),
+                        json_path_cstr(record, "claim"), age);
+}
+
+/* The directories of a pod and of its logs end with its UID. */
+static const char *pod_of(struct arena *a, const struct owners *o, struct str path)
+{
+    for (const struct json *p = json_first(o->pods); p; p = p->next)
+        if (str_ends(path, json_path_str(p, "metadata.uid")))
+            return arena_printf(a, "%s/%s", json_path_cstr(p, "metadata.namespace"),
+                                json_path_cstr(p, "metadata.name"));
+    return "-";
+}
+
+static int print_usage(void *ctx, struct arena *a, const struct json *const *rows, size_t count,
+                       struct err *err)
+{
+    struct terminal_table disks, users;
+    terminal_table_init(&disks, a, "DISK", "SIZE", "USED", "AVAILABLE", "INODES", "FREE INODES",
+                        NULL);
+    terminal_table_init(&users, a, "KIND", "USED", "INODES", "NAME", "PATH OR ID", NULL);
+    for (size_t i = 0; i < count; i++) {
+        const struct json *row = rows[i];
+        const char *kind = json_path_cstr(row, "kind");
+        const struct str path = json_path_str(row, "path");
+        const bool image = cstr_eq(kind, "image"),
+                   pod = cstr_eq(kind, "pod") || cstr_eq(kind, "log");
+        if (cstr_eq(kind, "filesystem"))
+            terminal_table_add(&disks, path.p, size_of(a, row, "capacityBytes"),
+                               size_of(a, row, "usedBytes"), size_of(a, row, "availableBytes"),
+                               count_of(a, row, "inodes"), count_of(a, row, "inodesFree"), NULL);
+        else
+            terminal_table_add(&users, kind, size_of(a, row, "usedBytes"),
+                               count_of(a, row, "inodes"),
+                               image                      ? names_of(a, row)
+                               : pod                      ? pod_of(a, ctx, path)
+                               : cstr_eq(kind, "volume")  ? claim_of(a, ctx, path)
+                               : cstr_eq(kind, "deleted") ? former_claim_of(a, ctx, path)
+                                                          : "-",
+                               image ? short_id(a, row) : path.p, NULL);
+    }
+    const int rc = terminal_table_print(&disks, err);
+    putchar('\n');
+    return rc < 0 ? rc : terminal_table_print(&users, err);
+}
+
+static const struct json *list_if_allowed(struct session *s, const char *path)
+{
+    struct json *list;
+    struct err ignored = {0};
+    return session_get(s, path, &list, &ignored) == 0 ? json_get(list, "items") : NULL;
+}
+
+int disk_usage_main(int argc, char **argv)
+{
+    const char *node = NULL;
+    struct args args = {.ret_words = &node, .max_words = 1};
+    struct session s;
+    struct err err = {0};
+    if (!session_parse(&s, argc, argv, &args))
+        return 2;
+    if (!node)
+        return args_error("disk usage requires a NODE");
+    int rc = session_open(&s, &err);
+    if (rc < 0)
+        return session_finish(&s, rc, &err);
+    struct owners o = {0};
+    struct json *object;
+    if (session_get(&s, session_path(&s, "/api/v1/nodes/", node, ""), &object, &(struct err){0}) ==
+        0)
+        o.deleted = storage_deleted_volumes(s.arena, object);
+    o.now_ms = s.server_time_ms;
+    o.volumes = list_if_allowed(
+        &s, session_path(&s, "/api/v1/persistentvolumes?labelSelector=" STORAGE_LOCAL_NODE "%3D",
+                         node, ""));
+    o.pods = list_if_allowed(
+        &s, session_path(&s, "/api/v1/pods?fieldSelector=spec.nodeName%3D", node, ""));
+    rc = repair_print(&s, node, repair_path(&s, node, "diskusage", NULL),
+                      &(struct repair_table){largest_first, print_usage, &o}, &err);
+    return session_finish(&s, rc, &err);
+}
+
+/* ---- images ---- */
+
+static int print_images(void *ctx, struct arena *a, const struct json *const *rows, size_t count,
+                        struct err *err)
+{
+    struct terminal_table t;
+    (void)ctx;
+    terminal_table_init(&t, a, "ID", "SIZE", "SOURCE", "NAMES", NULL);
+    for (size_t i = 0; i < count; i++)
+        terminal_table_add(&t, short_id(a, rows[i]), size_of(a, rows[i], "usedBytes"),
+                           json_path_bool(rows[i], "loaded", false) ? "archive"
+                           : json_count(json_get(rows[i], "names")) ? "registry"
+                                                                    : "-",
+                           names_of(a, rows[i]), NULL);
+    return terminal_table_print(&t, err);
+}
+
+int image_list_main(int argc, char **argv)
+{
+    const char *node = NULL;
+    struct args args = {.ret_words = &node, .max_words = 1};
+    struct session s;
+    struct err err = {0};
+    if (!session_parse(&s, argc, argv, &args))
+        return 2;
+    if (!node)
+        return args_error("image list requires a NODE");
+    int rc = session_open(&s, &err);
+    if (rc == 0)
+        rc = repair_print(&s, node, repair_path(&s, node, "listimages", NULL),
+                          &(struct repair_table){largest_first, print_images, NULL}, &err);
+    return session_finish(&s, rc, &err);
+}
+
+int image_remove_main(int argc, char **argv)
+{
+    const char *words[2] = {0};
+    struct args args = {.ret_words = words, .max_words = 2};
+    struct session s;
+    struct err err = {0};
+    if (!session_parse(&s, argc, argv, &args))
+        return 2;
+    if (!words[1])
+        return args_error("image remove requires a NODE and an IMAGE");
+    const char *const parameters[] = {"image", words[1], NULL};
+    int rc = session_open(&s, &err);
+    if (rc == 0)
+        rc = repair_send(
+            &s, words[0],
+            (struct session_request){.path = repair_path(&s, words[0], "removeimage", parameters)},
+            &err);
+    if (rc == 0)
+        terminal_line(stdout, "Removed %s on %s.", words[1], words[0]);
+    return session_finish(&s, rc, &err);
+}

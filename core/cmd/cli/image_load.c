@@ -1,0 +1,111 @@
+/* `keelson image load`: an archive of images into the nodes' image stores, through the API. */
+#include <unistd.h>
+
+#include "cmd/cli/commands.h"
+#include "cmd/cli/input.h"
+#include "cmd/cli/session.h"
+#include "cmd/cli/spool.h"
+#include "lib/port/fd.h"
+
+static int load_into(struct session *s, const char *node, const struct session_upload *upload,
+                     struct err *err)
+{
+    struct json *image;
+    const struct session_request r = {
+        .method = "POST",
+        .path = session_path(s, "/api/v1/nodes/", node, "/proxy/images/load"),
+        .upload = upload,
+        .progress = node};
+    const int rc = session_request(s, &r, &image, err);
+    if (rc < 0)
+        return err_wrap(err, rc, "node %s", node);
+    terminal_line(stdout, "%s: %s %s", node, json_path_cstr(image, "name"),
+                  json_path_cstr(image, "id"));
+    return 0;
+}
+
+/* upload: with several nodes, a regular file. */
+static int load_into_each(struct session *s, const struct json *nodes,
+                          const struct session_upload *upload, struct err *err)
+{
+    unsigned failed = 0;
+    for (const struct json *n = json_first(nodes); n; n = n->next) {
+        struct err why = {0};
+        if (upload->size_bytes >= 0 && lseek(upload->fd, 0, SEEK_SET) < 0)
+            return err_set_errno(err, "cannot read the archive");
+        if (load_into(s, json_path_cstr(n, "metadata.name"), upload, &why) < 0) {
+            terminal_line(stderr, "keelson: %s", why.text);
+            failed++;
+        }
+    }
+    if (failed)
+        return err_set(err, E_UNAVAILABLE,
+                       "the image was not loaded into %u of %u nodes; fix the errors above, then "
+                       "load it again (--node NAME selects one node)",
+                       failed, json_count(nodes));
+    return 0;
+}
+
+/* Returns how many bytes there were. */
+static int64_t copy_stream(int fd, struct workstation_output *copy, struct err *err)
+{
+    char bytes[64 * 1024];
+    int64_t size_bytes = 0;
+    for (ssize_t n; (n = fd_read(fd, bytes, sizeof bytes)); size_bytes += n) {
+        if (n < 0)
+            return err_set(err, (int)-n, "cannot read the archive: %s", err_text((int)n));
+        const int rc = workstation_output_write(copy, str_make(bytes, (size_t)n), err);
+        if (rc < 0)
+            return err_wrap(err, rc, "set TMPDIR to a directory with more room");
+    }
+    return size_bytes;
+}
+
+/* A pipe can be read only once. */
+static int load_through_copy(struct session *s, const struct json *nodes, int fd, struct err *err)
+{
+    struct workstation_output copy;
+    char name[PATH_MAX];
+    const int opened = spool_open_plain(&copy, name, err);
+    if (opened < 0)
+        return opened;
+    const struct session_upload upload = {copy.fd, copy_stream(fd, &copy, err)};
+    const int rc =
+        upload.size_bytes < 0 ? (int)upload.size_bytes : load_into_each(s, nodes, &upload, err);
+    workstation_output_close(&copy);
+    return rc;
+}
+
+static int load(struct session *s, const char *node, const char *archive, struct err *err)
+{
+    const struct json *nodes = NULL;
+    struct session_upload upload;
+    int rc = input_open(archive, &upload.fd, &upload.size_bytes, err);
+    if (rc < 0)
+        return rc;
+    if (node)
+        rc = load_into(s, node, &upload, err);
+    else if ((rc = session_get_nodes(s, &nodes, err)) == 0)
+        rc = json_count(nodes) > 1 && upload.size_bytes < 0
+                 ? load_through_copy(s, nodes, upload.fd, err)
+                 : load_into_each(s, nodes, &upload, err);
+    close(upload.fd);
+    return rc;
+}
+
+int image_load_main(int argc, char **argv)
+{
+    const char *node = NULL, *archive = NULL;
+    const struct args_option options[] = {{"--node", &node}, {0}};
+    struct args args = {.options = options, .ret_words = &archive, .max_words = 1};
+    struct session s;
+    struct err err = {0};
+    if (!session_parse(&s, argc, argv, &args))
+        return 2;
+    if (!archive)
+        return args_error("image load requires an ARCHIVE");
+    int rc = session_open(&s, &err);
+    if (rc == 0)
+        rc = load(&s, node, archive, &err);
+    return session_finish(&s, rc, &err);
+}

@@ -1,0 +1,179 @@
+/*
+ * `keelson objects`: lists the objects of a backup, and restores some of them into the running
+ * cluster. The whole backup is read and verified before the first write.
+ */
+#include "cmd/cli/commands.h"
+#include "cmd/cli/objects_apply.h"
+#include "cmd/cli/objects_backup.h"
+#include "lib/codec/time.h"
+
+/* Anonymous requests may read this object, and it is as old as its cluster. */
+#define CLUSTER_INFO_KEY  "/core/configmaps/kube-public/cluster-info"
+#define CLUSTER_INFO_PATH "/api/v1/namespaces/kube-public/configmaps/cluster-info"
+
+struct objects {
+    struct session s;
+    struct objects_backup backup;
+    const char *ns;
+    struct backup_info info;
+    uint64_t listed;
+    /* restore */
+    struct restore_options options;
+    bool other_cluster;
+    struct restore_plan plan;
+    struct spool *texts;
+    struct json *cluster_info;
+};
+
+/* False after a message. */
+static bool parse(struct objects *o, int argc, char **argv, struct args args)
+{
+    struct objects_backup *b = &o->backup;
+    const struct args_option options[] = {
+        {"--file", &b->file},
+        {"--from", &b->from},
+        {"--config", &b->config},
+        {"--passphrase-file", &b->passphrase_file},
+        {"--namespace", &o->ns},
+        {"-n", &o->ns},
+        {args.switches ? "--volumes-from" : NULL, &o->options.volumes_from},
+        {0}};
+    args.options = options;
+    if (!session_parse(&o->s, argc, argv, &args))
+        return false;
+    if (!b->file == !b->from)
+        return !args_error("objects requires a backup: either --file FILE or --from NAME");
+    if (b->config && b->passphrase_file)
+        return !args_error("give either --config or --passphrase-file");
+    return true;
+}
+
+static void describe(const struct backup_info *info)
+{
+    char time[TIME_TEXT];
+    time_format(info->time_s * 1000000, time);
+    terminal_line(stderr, "The backup is intact. It was taken at %s by %s.", time, info->program);
+}
+
+/* ---- list ---- */
+
+static int list_value(void *ctx, struct store_value *v, struct err *err)
+{
+    struct objects *o = ctx;
+    struct restore_key k;
+    (void)err;
+    if (!restore_key_parse(store_value_key(v), store_value_bytes(v), &k) ||
+        (o->ns && !str_is(k.ns, o->ns)))
+        return 0;
+    const struct str ns = k.ns.n ? k.ns : STR("-");
+    if (!o->listed++)
+        terminal_line(stdout, "%-20s OBJECT", "NAMESPACE");
+    terminal_line(stdout, "%-20.*s " STR_FMT "%s" STR_FMT "/" STR_FMT, STR_ARG(ns),
+                  STR_ARG(k.plural), k.group.n ? "." : "", STR_ARG(k.group), STR_ARG(k.name));
+    return 0;
+}
+
+int objects_list_main(int argc, char **argv)
+{
+    struct objects o = {0};
+    const struct backup_visitor visitor = {.value = list_value, .ctx = &o};
+    struct err err = {0};
+    if (!parse(&o, argc, argv, (struct args){0}))
+        return 2;
+    int rc = o.backup.from ? session_open(&o.s, &err) : 0;
+    if (rc == 0 && (rc = objects_backup_read(&o.s, &o.backup, &visitor, &o.info, &err)) == 0)
+        describe(&o.info);
+    if (rc == 0 && o.ns && !o.listed)
+        rc = err_set(&err, E_NOT_FOUND, "the backup has no objects in namespace %s", o.ns);
+    return session_finish(&o.s, rc, &err);
+}
+
+/* ---- restore ---- */
+
+static int plan_value(void *ctx, struct store_value *v, struct err *err)
+{
+    struct objects *o = ctx;
+    const struct str key = store_value_key(v), text = store_value_bytes(v);
+    struct restore_entry *e;
+    int rc = str_is(key, CLUSTER_INFO_KEY)
+                 ? json_parse(o->s.arena, text, NULL, &o->cluster_info, err)
+                 : 0;
+    if (rc < 0 || (rc = restore_plan_add(&o->plan, key, text, &e, err)) < 0 || !e)
+        return rc;
+    e->offset_bytes = spool_size(o->texts);
+    e->size_bytes = (uint32_t)text.n;
+    return spool_append(o->texts, text, err);
+}
+
+static int get_anonymously(struct session *s, const char *path, struct json **ret_object,
+                           struct err *err)
+{
+    const struct kubeconfig config = s->config;
+    session_use_certificate(s, config.ca_pem, STR(""), STR(""));
+    const int rc = session_get(s, path, ret_object, err);
+    session_use_certificate(s, config.ca_pem, config.cert_pem, config.key_pem);
+    s->config = config;
+    return rc;
+}
+
+/* A backup names its cluster by the UID of kube-system, which few users may read. */
+static int check_cluster(struct objects *o, struct err *err)
+{
+    struct str uid = str_of(o->info.cluster);
+    struct json *live;
+    int rc = session_get(&o->s, "/api/v1/namespaces/kube-system", &live, err);
+    if (rc == -E_FORBIDDEN) {
+        uid = json_path_str(o->cluster_info, "metadata.uid");
+        rc = get_anonymously(&o->s, CLUSTER_INFO_PATH, &live, err);
+    }
+    if (rc < 0)
+        return err_wrap(err, rc, "cannot identify the cluster (--other-cluster skips this)");
+    if (!str_eq(uid, json_path_str(live, "metadata.uid")))
+        return err_set(err, E_INVALID,
+                       "the backup is of another cluster than %s: check the context, or add "
+                       "--other-cluster",
+                       o->s.config.server);
+    return 0;
+}
+
+static int restore(struct objects *o, struct err *err)
+{
+    const struct backup_visitor visitor = {.value = plan_value, .ctx = o};
+    int rc = spool_new(&o->texts, err);
+    if (rc < 0 || (rc = objects_backup_read(&o->s, &o->backup, &visitor, &o->info, err)) < 0)
+        return rc;
+    describe(&o->info);
+    if ((!o->other_cluster && (rc = check_cluster(o, err)) < 0) ||
+        (rc = restore_plan_finish(&o->plan, err)) < 0)
+        return rc;
+    o->options.time_s = o->info.time_s;
+    return objects_apply(&o->s, &o->plan, o->texts, &o->options, err);
+}
+
+int objects_restore_main(int argc, char **argv)
+{
+    struct objects o = {0};
+    const char *selectors[RESTORE_SELECTORS_MAX + 1] = {0};
+    const struct args_switch switches[] = {{"--dry-run", &o.options.dry_run},
+                                           {"--overwrite", &o.options.overwrite},
+                                           {"--empty-volumes", &o.options.empty_volumes},
+                                           {"--other-cluster", &o.other_cluster},
+                                           {0}};
+    const struct args args = {
+        .switches = switches, .ret_words = selectors, .max_words = RESTORE_SELECTORS_MAX};
+    struct err err = {0};
+    if (!parse(&o, argc, argv, args))
+        return 2;
+    if (!o.ns && !selectors[0])
+        return args_error("objects restore requires --namespace, or the objects to restore");
+    int rc = session_open(&o.s, &err);
+    if (rc == 0) {
+        const char *usual = o.s.config.ns[0] ? o.s.config.ns : "default";
+        const struct restore_request request = {.ns = o.ns ? o.ns : usual, .selectors = selectors};
+        if ((rc = restore_plan_init(&o.plan, &request, &err)) == 0)
+            rc = restore(&o, &err);
+        restore_plan_done(&o.plan);
+    }
+    spool_free(o.texts);
+    return session_finish(&o.s, rc, &err);
+}

@@ -1,0 +1,218 @@
+/* `keelson reboot`, `shutdown` and `reset`: a dry run, the confirmation, the request, the wait. */
+#include "cmd/cli/commands.h"
+#include "cmd/cli/node.h"
+#include "cmd/cli/session.h"
+
+enum { DEFAULT_TIMEOUT_MS = 60 * 60 * 1000, FAILOVER_MS = 20 * 1000 };
+
+struct power;
+
+struct power_action {
+    const char *name, *consequence, *outcome;
+    /* As the function of session_wait. */
+    int (*check)(struct session *s, void *ctx, struct err *err);
+};
+
+struct power {
+    const struct power_action *action;
+    const char *node;
+    bool yes, force, keep_configuration, no_wait;
+    int64_t timeout_ms;
+    const char *node_path, *machine_path;
+    const char *node_uid, *boot_id; /* before the request */
+    const char *request;
+    bool control_plane;
+    bool begun;    /* the node has taken the request */
+    bool api_lost; /* so the outcome cannot be observed */
+    int64_t api_seen_ms;
+};
+
+/* Fails if the node reports that the request has failed. */
+static int follow_request(struct session *s, struct power *p, struct json **ret_machine,
+                          struct err *err)
+{
+    struct json *machine;
+    const int rc = session_get(s, p->machine_path, &machine, err);
+    if (rc < 0)
+        return rc;
+    p->api_seen_ms = loop_now_ms(s->loop);
+    const struct json *status = json_path(machine, "status.power");
+    const char *phase = json_path_cstr(status, "phase"),
+               *message = json_path_cstr(status, "message");
+    const char *latest = json_path_cstr(machine, "spec.power.request");
+    if (cstr_eq(json_path_cstr(status, "request"), p->request)) {
+        if (cstr_eq(phase, "Failed") || cstr_eq(phase, "Expired"))
+            return err_set(err, E_INVALID, "the %s of %s: %s: %s", p->action->name, p->node, phase,
+                           message);
+        p->begun = true;
+    } else if (!p->begun && !cstr_eq(latest, p->request)) {
+        return err_set(err, E_CONFLICT, "the request was replaced before %s took it", p->node);
+    }
+    *ret_machine = machine;
+    return 0;
+}
+
+static int still_waiting(struct session *s, const struct power *p, const struct json *machine)
+{
+    const char *message = json_path_cstr(machine, "status.power.message");
+    if (p->begun)
+        progress_update(&s->progress, "%s: %s in progress%s%s", p->node, p->action->name,
+                        message[0] ? ": " : "", message);
+    else
+        progress_update(&s->progress, "waiting for %s to take the request", p->node);
+    return 0;
+}
+
+static int check_rebooted(struct session *s, void *ctx, struct err *err)
+{
+    struct power *p = ctx;
+    struct json *node, *machine = NULL;
+    int rc = session_get(s, p->node_path, &node, err);
+    if (rc < 0)
+        return rc;
+    if (cstr_eq(json_path_cstr(node, "status.nodeInfo.bootID"), p->boot_id)) {
+        rc = follow_request(s, p, &machine, err);
+        return rc < 0 ? rc : still_waiting(s, p, machine);
+    }
+    if (!node_is_ready(node))
+        progress_update(&s->progress, "%s has booted and is not Ready yet: %s", p->node,
+                        json_path_cstr(condition_find(node, "Ready"), "message"));
+    return node_is_ready(node);
+}
+
+/* A control plane node that does not come back may take the kubeconfig's server along. */
+static int after_failure(struct session *s, struct power *p, int rc)
+{
+    p->api_lost = session_is_transient(rc) && p->control_plane &&
+                  loop_now_ms(s->loop) - p->api_seen_ms >= FAILOVER_MS;
+    return p->api_lost ? 1 : rc;
+}
+
+/* A machine cannot report that it is off. */
+static int check_shut_down(struct session *s, void *ctx, struct err *err)
+{
+    struct power *p = ctx;
+    struct json *machine = NULL;
+    const int rc = follow_request(s, p, &machine, err);
+    if (rc < 0)
+        return after_failure(s, p, rc);
+    return p->begun ? 1 : still_waiting(s, p, machine);
+}
+
+static int check_reset(struct session *s, void *ctx, struct err *err)
+{
+    struct power *p = ctx;
+    struct json *node, *machine = NULL;
+    int rc = session_get(s, p->node_path, &node, err);
+    if (s->status == 404 ||
+        (rc == 0 && !cstr_eq(json_path_cstr(node, "metadata.uid"), p->node_uid)))
+        return 1;
+    if (rc == 0 && (rc = follow_request(s, p, &machine, err)) < 0 && s->status == 404)
+        return 0; /* it goes with the Node */
+    if (rc < 0)
+        return after_failure(s, p, rc);
+    return still_waiting(s, p, machine);
+}
+
+static const struct power_action reboot_action = {"reboot", "will stop its pods and reboot",
+                                                  "has rebooted and is Ready", check_rebooted};
+static const struct power_action shutdown_action = {
+    "shutdown", "will stop its pods and power off. It cannot be started through the API",
+    "is shutting down", check_shut_down};
+static const struct power_action reset_action = {
+    "reset", "will leave the cluster and erase its state, with all local volumes",
+    "has left the cluster and is erasing its state", check_reset};
+
+static int post(struct session *s, struct power *p, const char *query, struct err *err)
+{
+    struct arena *a = s->arena;
+    struct json *body = json_new(a, JSON_OBJECT), *status;
+    json_set_cstr(a, body, "apiVersion", MACHINE_API_VERSION);
+    json_set_cstr(a, body, "kind", "PowerRequest");
+    json_set_cstr(a, body, "nodeUID", p->node_uid);
+    if (p->force)
+        json_set_bool(a, body, "force", true);
+    if (p->keep_configuration)
+        json_set_bool(a, body, "keepConfiguration", true);
+    const struct session_request r = {
+        .method = "POST",
+        .path = arena_printf(a, "%s/%s%s", p->machine_path, p->action->name, query),
+        .object = body};
+    const int rc = session_request(s, &r, &status, err);
+    if (rc == 0)
+        p->request = json_path_cstr(status, "details.uid");
+    const char *advice = rc < 0 ? strstr(err->text, "set \"force\": true") : NULL;
+    if (advice)
+        memcpy(err->text + (advice - err->text), "use --force", sizeof "use --force");
+    return rc;
+}
+
+static int run(struct session *s, struct power *p, struct err *err)
+{
+    struct json *node;
+    p->node_path = session_path(s, "/api/v1/nodes/", p->node, "");
+    p->machine_path = session_path(s, MACHINE_API "/nodemachines/", p->node, "");
+    int rc = session_open(s, err);
+    if (rc < 0 || (rc = session_get(s, p->node_path, &node, err)) < 0)
+        return rc;
+    p->node_uid = json_path_cstr(node, "metadata.uid");
+    p->boot_id = json_path_cstr(node, "status.nodeInfo.bootID");
+    p->control_plane = node_is_control_plane(node);
+    if (!p->yes && (rc = post(s, p, "?dryRun=All", err)) < 0)
+        return rc;
+    rc = terminal_confirm(p->yes, p->action == &reset_action ? p->node : NULL, err,
+                          "The node %s of %s %s.", p->node, s->config.server,
+                          p->action->consequence);
+    if (rc < 0)
+        return rc;
+    if ((rc = post(s, p, "", err)) < 0)
+        return s->sent && !s->status ? err_wrap(err, rc, "the request may have been accepted") : rc;
+    p->api_seen_ms = loop_now_ms(s->loop);
+    if (!p->no_wait && (rc = session_wait(s, p->timeout_ms, p->action->check, p, err)) < 0)
+        return rc;
+    if (p->no_wait || p->api_lost)
+        terminal_line(stdout, "The %s of %s was accepted%s.", p->action->name, p->node,
+                      p->api_lost ? ", and the API at this address has stopped responding" : "");
+    else
+        terminal_line(stdout, "%s %s.", p->node, p->action->outcome);
+    return 0;
+}
+
+static int power_main(const struct power_action *action, int argc, char **argv)
+{
+    struct power p = {.action = action, .timeout_ms = DEFAULT_TIMEOUT_MS};
+    const char *timeout = NULL;
+    const struct args_option options[] = {{"--timeout", &timeout}, {0}};
+    const struct args_switch switches[] = {
+        {"--yes", &p.yes},
+        {"-y", &p.yes},
+        {"--no-wait", &p.no_wait},
+        {"--force", &p.force},
+        {action == &reset_action ? "--keep-configuration" : NULL, &p.keep_configuration},
+        {0}};
+    struct args args = {
+        .options = options, .switches = switches, .ret_words = &p.node, .max_words = 1};
+    struct session s;
+    struct err err = {0};
+    if (!session_parse(&s, argc, argv, &args) ||
+        !args_duration("--timeout", timeout, &p.timeout_ms))
+        return 2;
+    if (!p.node || !p.node[0])
+        return args_error("%s requires a NODE", action->name);
+    return session_finish(&s, run(&s, &p, &err), &err);
+}
+
+int reboot_main(int argc, char **argv)
+{
+    return power_main(&reboot_action, argc, argv);
+}
+
+int shutdown_main(int argc, char **argv)
+{
+    return power_main(&shutdown_action, argc, argv);
+}
+
+int reset_main(int argc, char **argv)
+{
+    return power_main(&reset_action, argc, argv);
+}

@@ -1,0 +1,203 @@
+/* Escaping, tables and confirmation. See terminal.h. */
+#include "cmd/cli/terminal.h"
+
+#include <errno.h>
+#include <termios.h>
+#include <unistd.h>
+
+#include "lib/base/assert.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/utf8.h"
+
+enum { LINE_MAX_BYTES = 4096, ESCAPED_MAX_BYTES = 1024 * 1024, COLUMN_GAP = 3 };
+
+static uint32_t code_point(const char *p, size_t length)
+{
+    uint32_t point = (unsigned char)p[0] & (length == 1 ? 0x7f : 0xff >> (length + 1));
+    for (size_t i = 1; i < length; i++)
+        point = point << 6 | ((unsigned char)p[i] & 0x3f);
+    return point;
+}
+
+/* C1 controls, line separators, and what changes the direction of text. */
+static bool is_control(uint32_t c)
+{
+    return (c >= 0x80 && c <= 0x9f) || c == 0x61c || c == 0x200e || c == 0x200f ||
+           (c >= 0x2028 && c <= 0x202e) || (c >= 0x2066 && c <= 0x2069);
+}
+
+void terminal_escape(struct buf *out, struct str text, bool multiline)
+{
+    for (size_t at = 0, length; at < text.n; at += length ? length : 1) {
+        length = utf8_length(text.p + at, text.n - at);
+        const uint32_t c = length ? code_point(text.p + at, length) : (unsigned char)text.p[at];
+        if (c == '\n' || c == '\t')
+            buf_puts(out, c == '\n' ? (multiline ? "\n" : "\\n") : (multiline ? "\t" : "\\t"));
+        else if (!length || c < ' ' || c == 0x7f)
+            buf_printf(out, "\\x%02x", c);
+        else if (is_control(c))
+            buf_printf(out, "\\u%04x", c);
+        else
+            buf_append(out, text.p + at, length);
+    }
+}
+
+size_t terminal_incomplete_bytes(struct str text)
+{
+    for (size_t n = 1; n <= 3 && n <= text.n; n++) {
+        const unsigned char c = (unsigned char)text.p[text.n - n];
+        if ((c & 0xc0) != 0x80)
+            return n < (c >= 0xf0 ? 4u : c >= 0xe0 ? 3u : c >= 0xc0 ? 2u : 1u) ? n : 0;
+    }
+    return 0;
+}
+
+static void print_line(FILE *to, const char *fmt, va_list ap)
+{
+    char text[LINE_MAX_BYTES];
+    CLEANUP_BUF struct buf line = {0};
+    buf_init(&line, ESCAPED_MAX_BYTES);
+    str_shorten_vformat(text, sizeof text, fmt, ap);
+    terminal_escape(&line, str_of(text), false);
+    if (to != stdout)
+        fflush(stdout);
+    fprintf(to, "%s\n", line.failed ? "(out of memory)" : buf_cstr(&line));
+}
+
+void terminal_line(FILE *to, const char *fmt, ...)
+{
+    va_list ap;
+    va_start(ap, fmt);
+    print_line(to, fmt, ap);
+    va_end(ap);
+}
+
+int terminal_exit_status(int rc, const struct err *err)
+{
+    const bool lost = fflush(stdout) != 0 || ferror(stdout);
+    if (rc < 0)
+        terminal_line(stderr, "keelson: %s", err->text[0] ? err->text : err_text(rc));
+    else if (lost)
+        terminal_line(stderr, "keelson: cannot write standard output: %s", strerror(errno));
+    return rc < 0 || lost;
+}
+
+const char *terminal_size(uint64_t bytes, char ret_text[TERMINAL_SIZE_TEXT])
+{
+    const bool mebi = bytes >= 1 << 20;
+    STR_MUST_FORMAT(ret_text, TERMINAL_SIZE_TEXT, "%.1f %s",
+                    (double)bytes / (mebi ? 1 << 20 : 1 << 10), mebi ? "MiB" : "KiB");
+    return ret_text;
+}
+
+/* ---- tables ---- */
+
+static void add_row(struct terminal_table *t, va_list ap)
+{
+    struct json *row = json_append(t->arena, t->rows, json_new(t->arena, JSON_ARRAY));
+    for (const char *text; (text = va_arg(ap, const char *));) {
+        CLEANUP_BUF struct buf cell = {0};
+        buf_init(&cell, ESCAPED_MAX_BYTES);
+        terminal_escape(&cell, str_of(text[0] ? text : "-"), false);
+        json_append(t->arena, row, json_new_str(t->arena, buf_str(&cell)));
+    }
+    ASSERT(json_count(row) <= TERMINAL_COLUMNS_MAX);
+}
+
+void terminal_table_init(struct terminal_table *t, struct arena *a, ...)
+{
+    va_list ap;
+    *t = (struct terminal_table){.arena = a, .rows = json_new(a, JSON_ARRAY)};
+    va_start(ap, a);
+    add_row(t, ap);
+    va_end(ap);
+}
+
+void terminal_table_add(struct terminal_table *t, ...)
+{
+    va_list ap;
+    va_start(ap, t);
+    add_row(t, ap);
+    va_end(ap);
+}
+
+static size_t width_of(const struct json *cell)
+{
+    size_t width = 0;
+    for (const char *p = json_cstr(cell); *p; p++)
+        width += (*p & 0xc0) != 0x80;
+    return width;
+}
+
+int terminal_table_print(const struct terminal_table *t, struct err *err)
+{
+    size_t widths[TERMINAL_COLUMNS_MAX] = {0};
+    if (t->arena->failed)
+        return err_set(err, E_NOMEM, "out of memory");
+    for (const struct json *row = json_first(t->rows); row; row = row->next) {
+        size_t *width = widths;
+        for (const struct json *cell = json_first(row); cell; cell = cell->next, width++)
+            *width = width_of(cell) > *width ? width_of(cell) : *width;
+    }
+    for (const struct json *row = json_first(t->rows); row; row = row->next) {
+        const size_t *width = widths;
+        for (const struct json *cell = json_first(row); cell; cell = cell->next, width++)
+            printf("%s%*s", json_cstr(cell),
+                   cell->next ? (int)(*width - width_of(cell) + COLUMN_GAP) : 0, "");
+        putchar('\n');
+    }
+    return 0;
+}
+
+/* ---- confirmation ---- */
+
+int terminal_confirm(bool yes, const char *word, struct err *err, const char *fmt, ...)
+{
+    char typed[512];
+    va_list ap;
+    if (yes)
+        return 0;
+    va_start(ap, fmt);
+    print_line(stderr, fmt, ap);
+    va_end(ap);
+    if (!isatty(0))
+        return err_set(err, E_PERM, "standard input is not a terminal: add --yes to confirm");
+    if (word) {
+        CLEANUP_BUF struct buf escaped = {0};
+        buf_init(&escaped, ESCAPED_MAX_BYTES);
+        terminal_escape(&escaped, str_of(word), false);
+        fprintf(stderr, "Type %s to continue: ", buf_cstr(&escaped));
+    } else {
+        fputs("Continue? [y/N] ", stderr);
+    }
+    const struct str reply = str_trim(str_of(fgets(typed, sizeof typed, stdin) ? typed : ""));
+    if (word ? reply.n && str_is(reply, word)
+             : str_eq_nocase(reply, STR("y")) || str_eq_nocase(reply, STR("yes")))
+        return 0;
+    return err_set(err, E_PERM, "not confirmed; nothing was changed");
+}
+
+int terminal_read_secret(struct arena *a, const char *prompt, struct str *ret_secret,
+                         struct err *err)
+{
+    struct termios before, hidden;
+    char *line = arena_alloc(a, LINE_MAX_BYTES);
+    if (!line)
+        return err_set(err, E_NOMEM, "out of memory");
+    if (tcgetattr(0, &before) < 0)
+        return err_set_errno(err, "standard input");
+    /* Ctrl-C ends the line instead of the process, which would leave the echo off. */
+    hidden = before;
+    hidden.c_lflag = (hidden.c_lflag & ~(tcflag_t)(ECHO | ISIG)) | ICANON;
+    hidden.c_cc[VEOL] = before.c_cc[VINTR];
+    if (tcsetattr(0, TCSAFLUSH, &hidden) < 0)
+        return err_set_errno(err, "standard input");
+    fprintf(stderr, "%s: ", prompt);
+    const ssize_t n = read(0, line, LINE_MAX_BYTES);
+    tcsetattr(0, TCSANOW, &before);
+    fputc('\n', stderr);
+    if (n < 2 || line[n - 1] != '\n')
+        return err_set(err, E_PERM, "nothing was entered");
+    *ret_secret = str_make(line, (size_t)n - 1);
+    return 0;
+}

@@ -1,0 +1,219 @@
+/* `keelson upgrade status`, `pause`, `resume` and `cancel`, and following an upgrade. */
+#include "cmd/cli/commands.h"
+#include "cmd/cli/node.h"
+#include "cmd/cli/upgrade.h"
+
+static const char *phase_of(const struct json *upgrade)
+{
+    const char *phase = json_path_cstr(upgrade, "status.phase");
+    return phase[0] ? phase : "Pending";
+}
+
+static int explain_failure(const struct json *upgrade, struct err *err)
+{
+    return err_set(err, E_INVALID, "the upgrade %s to %s failed: %s", object_name(upgrade),
+                   json_path_cstr(upgrade, "spec.version"),
+                   json_path_cstr(upgrade, "status.message"));
+}
+
+/* ---- following ---- */
+
+struct follower {
+    const char *path;
+    struct json *shown; /* the phase of each node, in the session's memory */
+};
+
+static void show_nodes(struct session *s, struct follower *f, const struct json *upgrade)
+{
+    for (const struct json *n = json_first(json_path(upgrade, "status.nodes")); n; n = n->next) {
+        const char *name = json_path_cstr(n, "name"), *phase = json_path_cstr(n, "phase");
+        const char *message = json_path_cstr(n, "message");
+        if (cstr_eq(phase, "Pending") || cstr_eq(phase, json_cstr(json_get(f->shown, name))))
+            continue;
+        json_set_cstr(&s->memory, f->shown, name, phase);
+        progress_note(&s->progress, "%s: %s%s%s", name, phase, message[0] ? ": " : "", message);
+    }
+}
+
+static int check_finished(struct session *s, void *ctx, struct err *err)
+{
+    struct follower *f = ctx;
+    struct json *upgrade;
+    const int rc = session_get(s, f->path, &upgrade, err);
+    if (rc < 0)
+        return rc;
+    const char *message = json_path_cstr(upgrade, "status.message");
+    const long long done = json_path_i64(upgrade, "status.upgradedNodes", 0);
+    const long long total = json_path_i64(upgrade, "status.totalNodes", 0);
+    show_nodes(s, f, upgrade);
+    if (cstr_eq(phase_of(upgrade), "Failed"))
+        return explain_failure(upgrade, err);
+    if (!upgrade_is_finished(upgrade)) {
+        progress_update(&s->progress, "%s, %lld of %lld nodes%s%s", phase_of(upgrade), done, total,
+                        message[0] ? ": " : "", message);
+        return 0;
+    }
+    progress_clear(&s->progress);
+    terminal_line(stdout, "%s succeeded: %lld of %lld nodes run %s.", object_name(upgrade), done,
+                  total, json_path_cstr(upgrade, "spec.version"));
+    return 1;
+}
+
+int upgrade_follow(struct session *s, const char *name, int64_t timeout_ms, struct err *err)
+{
+    struct follower f = {.path = session_path(s, UPGRADES "/", name, ""),
+                         .shown = json_new(&s->memory, JSON_OBJECT)};
+    const int rc = session_wait(s, timeout_ms, check_finished, &f, err);
+    return rc == -E_TIMEOUT ? err_wrap(err, rc, "the upgrade %s continues", name) : rc;
+}
+
+/* ---- the commands ---- */
+
+struct selection {
+    const char *name;           /* NULL: the current one */
+    const struct json *upgrade; /* in the session's memory */
+};
+
+/* As the function of session_wait. */
+static int select_upgrade(struct session *s, void *ctx, struct err *err)
+{
+    struct selection *wanted = ctx;
+    struct json *list;
+    const int rc = session_get(s, UPGRADES, &list, err);
+    if (rc < 0)
+        return rc;
+    const struct json *found = wanted->name ? list_find(list, wanted->name) : upgrade_current(list);
+    if (!found)
+        return err_set(err, E_NOT_FOUND, "the cluster has no upgrade%s%s", wanted->name ? " " : "",
+                       wanted->name ? wanted->name : "");
+    wanted->upgrade = json_clone(&s->memory, found);
+    return wanted->upgrade ? 1 : err_set(err, E_NOMEM, "out of memory");
+}
+
+static int print_status(struct session *s, const struct json *upgrade, struct err *err)
+{
+    const char *message = json_path_cstr(upgrade, "status.message");
+    const char *backup = json_path_cstr(upgrade, "status.backup");
+    struct terminal_table table;
+    terminal_line(stdout, "%s to %s: %s%s%s", object_name(upgrade),
+                  json_path_cstr(upgrade, "spec.version"), phase_of(upgrade),
+                  message[0] ? ": " : "", message);
+    if (backup[0])
+        terminal_line(stdout, "Backup: %s", backup);
+    terminal_table_init(&table, s->arena, "NODE", "PHASE", "FROM", "MESSAGE", NULL);
+    for (const struct json *n = json_first(json_path(upgrade, "status.nodes")); n; n = n->next)
+        terminal_table_add(&table, json_path_cstr(n, "name"), json_path_cstr(n, "phase"),
+                           json_path_cstr(n, "previousVersion"), json_path_cstr(n, "message"),
+                           NULL);
+    const int rc = terminal_table_print(&table, err);
+    return rc == 0 && cstr_eq(phase_of(upgrade), "Failed") ? explain_failure(upgrade, err) : rc;
+}
+
+int upgrade_status_main(int argc, char **argv)
+{
+    struct selection wanted = {0};
+    const char *timeout = NULL;
+    int64_t timeout_ms = 0;
+    bool wait = false;
+    const struct args_option options[] = {{"--timeout", &timeout}, {0}};
+    const struct args_switch switches[] = {{"--wait", &wait}, {0}};
+    struct args args = {
+        .options = options, .switches = switches, .ret_words = &wanted.name, .max_words = 1};
+    struct session s;
+    struct err err = {0};
+    if (!session_parse(&s, argc, argv, &args) || !args_duration("--timeout", timeout, &timeout_ms))
+        return 2;
+    if (timeout && !wait)
+        return args_error("--timeout requires --wait");
+    int rc = session_open(&s, &err);
+    if (rc == 0)
+        rc = wait ? session_wait(&s, timeout_ms, select_upgrade, &wanted, &err)
+                  : select_upgrade(&s, &wanted, &err);
+    if (rc >= 0)
+        rc = wait ? upgrade_follow(&s, object_name(wanted.upgrade), timeout_ms, &err)
+                  : print_status(&s, wanted.upgrade, &err);
+    return session_finish(&s, rc, &err);
+}
+
+static int select_unfinished(struct session *s, struct selection *wanted, struct err *err)
+{
+    int rc = session_open(s, err);
+    if (rc < 0 || (rc = select_upgrade(s, wanted, err)) < 0)
+        return rc;
+    if (upgrade_is_finished(wanted->upgrade))
+        return err_set(err, E_INVALID, "the upgrade %s has ended: %s", object_name(wanted->upgrade),
+                       phase_of(wanted->upgrade));
+    return 0;
+}
+
+static int set_paused(struct session *s, struct selection *wanted, bool paused, struct err *err)
+{
+    int rc = select_unfinished(s, wanted, err);
+    if (rc < 0)
+        return rc;
+    const char *name = object_name(wanted->upgrade);
+    struct json *patch = json_new(s->arena, JSON_OBJECT);
+    json_set_path(s->arena, patch, "spec.paused", json_new_bool(s->arena, paused));
+    const struct session_request r = {
+        .method = "PATCH", .path = session_path(s, UPGRADES "/", name, ""), .object = patch};
+    if ((rc = session_request(s, &r, NULL, err)) == 0)
+        terminal_line(stdout, "%s %s", name,
+                      paused ? "is paused. A node that is rebooting finishes."
+                             : "continues. Follow it with keelson upgrade status --wait.");
+    return rc;
+}
+
+static int paused_main(bool paused, int argc, char **argv)
+{
+    struct selection wanted = {0};
+    struct session s;
+    struct err err = {0};
+    if (!session_parse(&s, argc, argv, &(struct args){.ret_words = &wanted.name, .max_words = 1}))
+        return 2;
+    return session_finish(&s, set_paused(&s, &wanted, paused, &err), &err);
+}
+
+int upgrade_pause_main(int argc, char **argv)
+{
+    return paused_main(true, argc, argv);
+}
+
+int upgrade_resume_main(int argc, char **argv)
+{
+    return paused_main(false, argc, argv);
+}
+
+static int cancel(struct session *s, struct selection *wanted, bool yes, struct err *err)
+{
+    int rc = select_unfinished(s, wanted, err);
+    if (rc < 0)
+        return rc;
+    const struct json *upgrade = wanted->upgrade;
+    const struct session_request r = {
+        .method = "DELETE", .path = session_path(s, UPGRADES "/", object_name(upgrade), "")};
+    rc = terminal_confirm(
+        yes, NULL, err, "The upgrade %s to %s will be cancelled, with %lld of %lld nodes upgraded.",
+        object_name(upgrade), json_path_cstr(upgrade, "spec.version"),
+        (long long)json_path_i64(upgrade, "status.upgradedNodes", 0),
+        (long long)json_path_i64(upgrade, "status.totalNodes", 0));
+    if (rc < 0 || (rc = session_request(s, &r, NULL, err)) < 0)
+        return rc;
+    terminal_line(stdout,
+                  "%s is cancelled. A node that is rebooting finishes, and upgraded nodes keep the "
+                  "release: keelson upgrade rollback returns them.",
+                  object_name(upgrade));
+    return 0;
+}
+
+int upgrade_cancel_main(int argc, char **argv)
+{
+    struct selection wanted = {0};
+    bool yes = false;
+    const struct args_switch switches[] = {{"--yes", &yes}, {"-y", &yes}, {0}};
+    struct args args = {.switches = switches, .ret_words = &wanted.name, .max_words = 1};
+    struct session s;
+    struct err err = {0};
+    if (!session_parse(&s, argc, argv, &args))
+        return 2;
+    return session_finish(&s, cancel(&s, &wanted, yes, &err), &err);
+}

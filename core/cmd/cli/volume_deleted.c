@@ -1,0 +1,244 @@
+/* `keelson volume undelete` and `purge`. See kube/volume/deleted_volumes.h. */
+#include "cmd/cli/commands.h"
+#include "cmd/cli/repair.h"
+#include "lib/codec/json_format.h"
+#include "lib/port/deleted_volume.h"
+#include "kube/volume/data_disks.h"
+#include "kube/volume/deleted_volumes.h"
+#include "kube/volume/storage.h"
+#include "kube/volume/volume_encryption.h"
+
+enum { BIND_TIMEOUT_MS = 2 * 60 * 1000 };
+
+struct deleted {
+    const char *word, *ns; /* as the user gave them */
+    const struct json *node, *record;
+    const char *node_name, *path, *name;
+};
+
+static const char *default_namespace(const struct session *s)
+{
+    return s->config.ns[0] ? s->config.ns : "default";
+}
+
+static bool matches(const struct session *s, const struct deleted *d, const struct json *record)
+{
+    const char *name = strrchr(record->key.p, '/');
+    const struct str word = str_of(d->word);
+    if (!name || str_starts(word, STR("pv/")))
+        return name && cstr_eq(name + 1, d->word + strlen("pv/"));
+    return cstr_eq(json_path_cstr(record, "claim"),
+                   d->word + (str_starts(word, STR("pvc/")) ? strlen("pvc/") : 0)) &&
+           cstr_eq(json_path_cstr(record, "namespace"), d->ns ? d->ns : default_namespace(s));
+}
+
+static int find(struct session *s, struct deleted *d, struct err *err)
+{
+    const struct json *nodes = NULL;
+    const char *found = "";
+    unsigned count = 0;
+    int rc = session_open(s, err);
+    if (rc < 0 || (rc = session_get_nodes(s, &nodes, err)) < 0)
+        return rc;
+    for (const struct json *node = json_first(nodes); node; node = node->next)
+        for (const struct json *r = json_first(storage_deleted_volumes(s->arena, node)); r && found;
+             r = r->next) {
+            if (!matches(s, d, r))
+                continue;
+            d->node = node;
+            d->node_name = json_path_cstr(node, "metadata.name");
+            d->record = r;
+            d->path = r->key.p;
+            d->name = strrchr(d->path, '/') + 1;
+            found = arena_printf(s->arena, "%s%spv/%s (%s)", found, count++ ? ", " : "", d->name,
+                                 json_path_cstr(r, "deleted"));
+        }
+    if (!found)
+        return err_set(err, E_NOMEM, "out of memory");
+    if (count > 1)
+        return err_set(err, E_CONFLICT, "%u deleted volumes match; name one: %s", count, found);
+    return count ? 0
+                 : err_set(err, E_NOT_FOUND,
+                           "no node keeps a deleted volume of %s; check --namespace, or list them "
+                           "with keelson disk usage",
+                           d->word);
+}
+
+/* ---- undelete ---- */
+
+struct undelete {
+    struct deleted volume;
+    const char *ns, *claim, *size;
+    const char *claims_path, *claim_path;
+};
+
+static struct json *parse(struct arena *a, const char *text)
+{
+    struct json *tree;
+    return text && json_parse(a, str_of(text), NULL, &tree, NULL) == 0 ? tree : NULL;
+}
+
+static int create(struct session *s, const char *path, struct json *object,
+                  const struct json *record, struct err *err)
+{
+    struct arena *a = s->arena;
+    struct json *spec = json_get(object, "spec");
+    if (!object)
+        return err_set(err, E_NOMEM, "out of memory");
+    json_set_str(a, spec, "storageClassName", json_path_str(record, "storageClassName"));
+    if (json_get(record, "accessModes"))
+        json_set(a, spec, "accessModes", json_clone(a, json_get(record, "accessModes")));
+    return session_request(
+        s, &(struct session_request){.method = "POST", .path = path, .object = object}, NULL, err);
+}
+
+/* It comes before the volume, so that the command can be repeated after any failure. */
+static int create_claim(struct session *s, const struct undelete *u, struct err *err)
+{
+    struct json *existing;
+    const int rc = session_get(s, u->claim_path, &existing, err);
+    if (rc == 0 && !str_is(json_path_str(existing, "spec.volumeName"), u->volume.name))
+        return err_set(
+            err, E_EXISTS,
+            "the claim %s/%s exists: stop its pods and delete it, or choose another name "
+            "with --to",
+            u->ns, u->claim);
+    if (rc != -E_NOT_FOUND)
+        return rc;
+    const char *text = json_format_arena(
+        s->arena,
+        "{\"apiVersion\":\"v1\",\"kind\":\"PersistentVolumeClaim\",\"metadata\":{\"name\":\"%s\"},"
+        "\"spec\":{\"accessModes\":[\"ReadWriteOnce\"],\"volumeName\":\"%s\","
+        "\"resources\":{\"requests\":{\"storage\":\"%s\"}}}}",
+        u->claim, u->volume.name, u->size);
+    return create(s, u->claims_path, parse(s->arena, text), u->volume.record, err);
+}
+
+/* As the provisioner made it, and reserved for the claim. */
+static int create_volume(struct session *s, const struct undelete *u, struct err *err)
+{
+    const struct deleted *d = &u->volume;
+    struct arena *a = s->arena;
+    const struct json *host = json_get(json_path(d->node, "metadata.labels"), STORAGE_HOSTNAME);
+    const char *text = json_format_arena(
+        a,
+        "{\"apiVersion\":\"v1\",\"kind\":\"PersistentVolume\",\"metadata\":{\"name\":\"%s\","
+        "\"labels\":{\"" STORAGE_LOCAL_NODE "\":\"%s\"},\"finalizers\":[\"" STORAGE_LOCAL "\"],"
+        "\"annotations\":{\"" STORAGE_PROVISIONED_BY "\":\"" STORAGE_LOCAL "\","
+        "\"" STORAGE_LOCAL_MADE "\":\"true\",\"" STORAGE_KEEP_DELETED "\":\"true\"}},"
+        "\"spec\":{\"accessModes\":[\"ReadWriteOnce\"],\"capacity\":{\"storage\":\"%s\"},"
+        "\"persistentVolumeReclaimPolicy\":\"Delete\",\"local\":{\"path\":\"%s\"},"
+        "\"claimRef\":{\"apiVersion\":\"v1\",\"kind\":\"PersistentVolumeClaim\","
+        "\"namespace\":\"%s\",\"name\":\"%s\"},"
+        "\"nodeAffinity\":{\"required\":{\"nodeSelectorTerms\":[{\"%s\":"
+        "[{\"key\":\"%s\",\"operator\":\"In\",\"values\":[\"%s\"]}]}]}}}}",
+        d->name, d->node_name, u->size, d->path, u->ns, u->claim,
+        host ? "matchExpressions" : "matchFields", host ? STORAGE_HOSTNAME : STORAGE_NODE_NAME,
+        host ? json_cstr(host) : d->node_name);
+    struct json *volume = parse(a, text);
+    if (volume && json_path_bool(d->record, "encrypted", false))
+        json_set_cstr(a, json_path(volume, "metadata.annotations"), STORAGE_ENCRYPTED, "true");
+    const struct str id = data_disk_id_of_volume(str_of(d->path));
+    for (const struct json *disk = json_first(storage_disks_of_node(a, d->node)); disk && volume;
+         disk = disk->next)
+        if (id.n && str_eq(data_disk_id_of_directory(json_path_str(disk, "path")), id))
+            json_set_str(a, json_path(volume, "metadata.labels"), STORAGE_DISK_LABEL, disk->key);
+    return create(s, "/api/v1/persistentvolumes", volume, d->record, err);
+}
+
+static int check_restored(struct session *s, void *ctx, struct err *err)
+{
+    const struct undelete *u = ctx;
+    const struct deleted *d = &u->volume;
+    struct json *claim, *node;
+    int rc = session_get(s, u->claim_path, &claim, err);
+    if (rc < 0 ||
+        (rc = session_get(s, session_path(s, "/api/v1/nodes/", d->node_name, ""), &node, err)) < 0)
+        return rc;
+    if (json_get(storage_deleted_volumes(s->arena, node), d->path))
+        progress_update(&s->progress, "waiting for node %s to restore the data", d->node_name);
+    else if (!str_is(json_path_str(claim, "status.phase"), "Bound"))
+        progress_update(&s->progress, "waiting for the claim %s to be bound", u->claim);
+    else
+        return 1;
+    return 0;
+}
+
+static int undelete(struct session *s, struct undelete *u, struct err *err)
+{
+    const struct json *record = u->volume.record;
+    u->claim = u->claim ? u->claim : json_path_cstr(record, "claim");
+    u->size = u->size ? u->size : json_path_cstr(record, "capacity");
+    u->ns = u->volume.ns ? u->volume.ns : json_path_cstr(record, "namespace");
+    u->ns = u->ns[0] ? u->ns : default_namespace(s);
+    if (!u->claim[0] || !u->size[0])
+        return err_set(err, E_INVALID, "the claim of %s is unknown: give --to and --size",
+                       u->volume.word);
+    u->claims_path = session_path(s, "/api/v1/namespaces/", u->ns, "/persistentvolumeclaims");
+    u->claim_path = session_path(s, session_path(s, u->claims_path, "", "/"), u->claim, "");
+    int rc = create_claim(s, u, err);
+    if (rc == 0 && (rc = create_volume(s, u, err)) == 0)
+        rc = session_wait(s, BIND_TIMEOUT_MS, check_restored, u, err);
+    if (rc < 0)
+        return rc;
+    progress_clear(&s->progress);
+    terminal_line(stdout, "Undeleted %s on %s, as the claim %s/%s.", u->volume.name,
+                  u->volume.node_name, u->ns, u->claim);
+    terminal_line(stdout, "The claim has no labels or annotations. If a Backup selects claims by "
+                          "label, label it again.");
+    return 0;
+}
+
+int volume_undelete_main(int argc, char **argv)
+{
+    struct undelete u = {0};
+    const struct args_option options[] = {{"--namespace", &u.volume.ns},
+                                          {"-n", &u.volume.ns},
+                                          {"--to", &u.claim},
+                                          {"--size", &u.size},
+                                          {0}};
+    struct args args = {.options = options, .ret_words = &u.volume.word, .max_words = 1};
+    struct session s;
+    struct err err = {0};
+    if (!session_parse(&s, argc, argv, &args))
+        return 2;
+    if (!u.volume.word)
+        return args_error("volume undelete requires a CLAIM");
+    const int rc = find(&s, &u.volume, &err);
+    return session_finish(&s, rc < 0 ? rc : undelete(&s, &u, &err), &err);
+}
+
+/* ---- purge ---- */
+
+static int purge(struct session *s, const struct deleted *d, bool yes, struct err *err)
+{
+    const char *path = arena_printf(s->arena, "%s" DELETED_VOLUME_SUFFIX, d->path);
+    if (!path)
+        return err_set(err, E_NOMEM, "out of memory");
+    const char *const parameters[] = {"path", path, "mode", "recursive", NULL};
+    const struct session_request r = {.path =
+                                          repair_path(s, d->node_name, "removefiles", parameters)};
+    int rc = terminal_confirm(yes, NULL, err, "This removes %s on node %s for good.", path,
+                              d->node_name);
+    if (rc == 0 && (rc = repair_send(s, d->node_name, r, err)) == 0)
+        terminal_line(stdout, "Purged %s on %s.", d->name, d->node_name);
+    return rc;
+}
+
+int volume_purge_main(int argc, char **argv)
+{
+    struct deleted d = {0};
+    bool yes = false;
+    const struct args_option options[] = {{"--namespace", &d.ns}, {"-n", &d.ns}, {0}};
+    const struct args_switch switches[] = {{"--yes", &yes}, {"-y", &yes}, {0}};
+    struct args args = {
+        .options = options, .switches = switches, .ret_words = &d.word, .max_words = 1};
+    struct session s;
+    struct err err = {0};
+    if (!session_parse(&s, argc, argv, &args))
+        return 2;
+    if (!d.word)
+        return args_error("volume purge requires a CLAIM");
+    const int rc = find(&s, &d, &err);
+    return session_finish(&s, rc < 0 ? rc : purge(&s, &d, yes, &err), &err);
+}

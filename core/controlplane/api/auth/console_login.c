@@ -1,0 +1,395 @@
+/*
+ * See console_login.h. A record's content is the original credential, in one of two forms:
+ *
+ *   {notAfter, token}
+ *   {notAfter, user, uid, groups, extra, publicHash, issued, trust}    a client certificate
+ *
+ * `trust` is the CA bundle that accepted the certificate. The session ends if a CA leaves it.
+ */
+#include "controlplane/api/auth/console_login.h"
+
+#include "controlplane/api/auth/console_record.h"
+#include "controlplane/api/auth/revocations.h"
+#include "controlplane/api/auth/signed_code.h"
+#include "controlplane/api/auth/tokens.h"
+#include "controlplane/api/reply.h"
+#include "controlplane/api/server.h"
+#include "controlplane/api/status.h"
+#include "lib/base/identities.h"
+#include "lib/codec/jwt.h"
+#include "lib/codec/pem.h"
+#include "lib/codec/time.h"
+
+#define SESSION_PREFIX "keelson-session."
+
+enum { SECRET_BYTES = 32, SWEEP_INTERVAL_MS = 60 * 1000 };
+
+enum presented { PRESENTED_CREDENTIAL, PRESENTED_CODE, PRESENTED_SESSION };
+
+struct console_login { /* in the request's arena */
+    enum presented presented;
+    struct str key; /* of the record of a code or session */
+    struct json *credential;
+    struct signed_code code; /* if it is one. Its record then says that it was used */
+    struct json *response;   /* to send once the store has the change */
+};
+
+static int64_t now_s(struct api *api)
+{
+    return api_now_us(api) / 1000000;
+}
+
+static bool is_request(const struct api_request *r, const char *method, const char *path)
+{
+    return str_is(r->url.path, path) && cstr_eq(r->method, method);
+}
+
+static int attach(struct api_request *r, struct console_login login)
+{
+    struct console_login *copy = arena_alloc(&r->arena, sizeof *copy);
+    if (!copy || r->arena.failed)
+        return fail_memory(r);
+    *copy = login;
+    r->console_login = copy;
+    return 0;
+}
+
+static int fail_ended(struct api_request *r, enum presented presented)
+{
+    fail_status(r, 401, "Unauthorized", NULL, "Unauthorized: %s; run `keelson ui` for a new link",
+                presented == PRESENTED_CODE ? "the login link was already used or has expired"
+                                            : "the session has ended");
+    return -E_UNAUTHORIZED;
+}
+
+static int fail_disabled(struct api_request *r)
+{
+    fail_status(r, 403, "Forbidden", NULL, "the web console is disabled on %s by api.web_console",
+                r->api->node_name);
+    return -E_FORBIDDEN;
+}
+
+/* ---- the original credential ---- */
+
+int console_login_keep_certificate(struct api_request *r, int64_t not_after_s)
+{
+    struct arena *a = &r->arena;
+    char hash[SHA256_HEX];
+    if (!is_request(r, "POST", CONSOLE_CODE_PATH))
+        return 0;
+    struct json *c = json_new(a, JSON_OBJECT);
+    hex_encode(hash, r->certificate.public_hash, SHA256_BYTES);
+    json_set_i64(a, c, "notAfter", not_after_s);
+    json_set_cstr(a, c, "user", r->user.name);
+    json_set_cstr(a, c, "uid", r->user.uid);
+    for (size_t i = 0; i < r->user.group_count; i++)
+        json_append(a, json_array_at(a, c, "groups"), json_new_cstr(a, r->user.groups[i]));
+    if (r->user.extra)
+        json_set(a, c, "extra", json_clone(a, r->user.extra));
+    json_set_cstr(a, c, "publicHash", hash);
+    json_set_i64(a, c, "issued", r->certificate.issued_s);
+    json_set_cstr(a, c, "trust", r->api->ca_pem);
+    return attach(r, (struct console_login){.credential = c});
+}
+
+int console_login_keep_token(struct api_request *r, struct str token)
+{
+    struct arena *a = &r->arena;
+    struct jwt jwt;
+    if (!is_request(r, "POST", CONSOLE_CODE_PATH))
+        return 0;
+    struct json *c = json_new(a, JSON_OBJECT);
+    const struct json *claims = jwt_parse(a, token, &jwt, NULL) == 0 ? jwt.payload : NULL;
+    json_set_i64(a, c, "notAfter", json_path_i64(claims, "exp", INT64_MAX));
+    json_set_str(a, c, "token", token);
+    return attach(r, (struct console_login){.credential = c});
+}
+
+static int restore_certificate(struct api_request *r, const struct json *c)
+{
+    r->user = (struct user){.name = json_path_cstr(c, "user"),
+                            .uid = json_path_cstr(c, "uid"),
+                            .extra = json_get(c, "extra")};
+    for (const struct json *group = json_first(json_get(c, "groups")); group; group = group->next)
+        if (!user_append_group(&r->arena, &r->user, json_cstr(group)))
+            return -E_NOMEM;
+    r->certificate = (struct request_certificate){.user = r->user.name,
+                                                  .issued_s = json_path_i64(c, "issued", 0),
+                                                  .of_worker = identity_is_node(r->user.name)};
+    return hex_decode(r->certificate.public_hash, SHA256_BYTES, json_path_str(c, "publicHash"));
+}
+
+/* Returns as tokens_verify does. */
+static int restore_user(struct api_request *r, const struct json *c,
+                        void (*resume)(struct api_request *r))
+{
+    struct err err = {0};
+    const struct token_query q = {
+        .token = json_path_str(c, "token"), .arena = &r->arena, .resume = resume};
+    return q.token.n ? tokens_verify(r, &q, &r->user, &err) : restore_certificate(r, c);
+}
+
+/* ---- authentication ---- */
+
+bool console_login_owns(struct str token)
+{
+    return str_starts(token, STR(CONSOLE_CODE_PREFIX)) || str_starts(token, STR(SESSION_PREFIX));
+}
+
+static bool has_ended(const struct api_request *r)
+{
+    const struct console_login *login = r->console_login;
+    const struct request_certificate *c = &r->certificate;
+    if (!login || login->presented == PRESENTED_CREDENTIAL)
+        return false;
+    const struct store_value *v = store_get(r->api->store, login->key);
+    if (login->code.id.n ? v != NULL : !console_record_is_live(v, now_s(r->api)))
+        return true;
+    if (!c->user)
+        return false;
+    const struct revocation_list *revoked = revocations_current(r->api);
+    return !revoked || revocation_list_has(revoked, c->user, c->public_hash, c->issued_s) ||
+           !pem_contains_all(str_of(r->api->ca_pem), json_path_str(login->credential, "trust"));
+}
+
+int console_login_check(struct api_request *r)
+{
+    return has_ended(r) ? fail_ended(r, r->console_login->presented) : 0;
+}
+
+static int authenticate_signed(struct api_request *r, struct str token)
+{
+    struct arena *a = &r->arena;
+    struct console_login login = {.presented = PRESENTED_CODE};
+    int rc = signed_code_verify(a, token, str_of(r->api->ca_pem), now_s(r->api), &login.code);
+    login.credential = login.code.credential;
+    if (rc == 0 && (rc = console_record_key(a, login.code.id, &login.key)) == 0)
+        rc = restore_certificate(r, login.credential);
+    if (rc < 0)
+        return rc == -E_NOMEM ? fail_memory(r) : fail_ended(r, PRESENTED_CODE);
+    rc = attach(r, login);
+    return rc == 0 ? console_login_check(r) : rc;
+}
+
+int console_login_authenticate(struct api_request *r, struct str token,
+                               void (*resume)(struct api_request *r))
+{
+    const bool is_code = str_starts(token, STR(CONSOLE_CODE_PREFIX));
+    struct console_login login = {.presented = is_code ? PRESENTED_CODE : PRESENTED_SESSION};
+    if (!r->api->web_console)
+        return fail_disabled(r);
+    if (is_code && !is_request(r, "POST", CONSOLE_SESSION_PATH)) {
+        fail_status(r, 401, "Unauthorized", NULL,
+                    "Unauthorized: a login code is not a token; open its link in a browser");
+        return -E_UNAUTHORIZED;
+    }
+    if (signed_code_owns(token))
+        return authenticate_signed(r, token);
+    if (console_record_key(&r->arena, token, &login.key) < 0)
+        return fail_memory(r);
+    /* Another member may have stored it a moment ago. */
+    if (!store_get(r->api->store, login.key) && request_catch_up(r, resume) == REQUEST_WAITS)
+        return REQUEST_WAITS;
+    const struct store_value *v = store_get(r->api->store, login.key);
+    if (!console_record_is_live(v, now_s(r->api)))
+        return fail_ended(r, login.presented);
+    int rc = console_record_open(&r->arena, token, v, &login.credential);
+    if (rc == 0)
+        rc = restore_user(r, login.credential, resume);
+    if (rc == -E_TOO_MANY)
+        return api_pool_refuse(r, API_POOL_OIDC_BYTES);
+    if (rc < 0)
+        return rc == -E_NOMEM ? fail_memory(r) : fail_ended(r, login.presented);
+    if (rc == 0)
+        rc = attach(r, login);
+    return rc == 0 ? console_login_check(r) : rc;
+}
+
+/* ---- requests ---- */
+
+static struct console_record record_for(struct api_request *r, int64_t lifetime_s)
+{
+    const struct json *credential = r->console_login->credential;
+    const int64_t wanted_s = now_s(r->api) + lifetime_s;
+    const int64_t limit_s = json_path_i64(credential, "notAfter", 0);
+    return (struct console_record){.pool = r->certificate.user ? CONSOLE_POOL_CERTIFICATES
+                                                               : CONSOLE_POOL_TOKENS,
+                                   .expires_s = wanted_s < limit_s ? wanted_s : limit_s,
+                                   .user = r->user.name,
+                                   .content = credential,
+                                   .holder = r->holder.text};
+}
+
+/* Makes a secret for the record, and a response that has it as `field`. -E_NOMEM. */
+static int issue(struct api_request *r, const struct console_record *record, const char *prefix,
+                 const char *field, struct store_op *ret_put)
+{
+    struct arena *a = &r->work;
+    uint8_t random[SECRET_BYTES];
+    char encoded[2 * SECRET_BYTES], expiry[TIME_TEXT];
+    arena_clear(a);
+    crypto_random(random, sizeof random);
+    const size_t length = base64url_encode(encoded, random, sizeof random);
+    const char *secret = arena_printf(a, "%s%.*s", prefix, (int)length, encoded);
+    if (!secret)
+        return -E_NOMEM;
+    struct json *response = r->console_login->response = json_new(a, JSON_OBJECT);
+    time_format(record->expires_s * 1000000, expiry);
+    json_set_cstr(a, response, field, secret);
+    json_set_cstr(a, response, "user", record->user);
+    json_set_cstr(a, response, "expirationTimestamp", expiry);
+    return console_record_put(a, str_of(secret), record, ret_put);
+}
+
+static void respond(struct api_request *r, const struct store_result *result)
+{
+    const struct json *response = r->console_login->response;
+    if (result->rc == -E_UNAVAILABLE)
+        fail_status(r, 503, "ServiceUnavailable", NULL,
+                    "login links and logout need quorum, and the datastore has no leader: see "
+                    "`keelson health`");
+    else if (result->rc < 0)
+        fail_store(r, result->rc);
+    else if (response)
+        reply_tree(r, 201, response);
+    else
+        reply_bytes(r, 200, "application/json", STR("{}\n"));
+}
+
+/* To the address that the client has used, which may be that of a tunnel. -E_NOMEM. */
+static int add_link(struct api_request *r)
+{
+    struct json *response = r->console_login->response;
+    if (r->host.n)
+        json_set_str(&r->work, response, "link",
+                     str_of(arena_printf(&r->work, "https://" STR_FMT "/ui/#code=%s",
+                                         STR_ARG(r->host), json_path_cstr(response, "code"))));
+    return r->work.failed ? -E_NOMEM : 0;
+}
+
+static void create_code(struct api_request *r);
+
+static void code_stored(struct api_request *r, const struct store_result *result)
+{
+    if (result->rc == -E_CONFLICT && ++r->attempts < WRITE_RETRIES)
+        create_code(r);
+    else
+        respond(r, result);
+}
+
+static void create_code(struct api_request *r)
+{
+    const struct console_record record = record_for(r, (int64_t)CONSOLE_CODE_MINUTES * 60);
+    struct console_room room;
+    struct store_op ops[2];
+    const int rc = console_record_find_room(r->api->store, &record, &room);
+    if (rc == -E_LIMIT) {
+        fail_status(
+            r, 429, "TooManyRequests", NULL,
+            "the web console has reached its limit of %d sessions: log in with a token instead",
+            CONSOLE_RECORDS_PER_POOL);
+    } else if (rc < 0 || issue(r, &record, CONSOLE_CODE_PREFIX, "code", &ops[0]) < 0 ||
+               add_link(r) < 0) {
+        fail_memory(r);
+    } else {
+        if (room.holds_most)
+            client_pool_report(&r->api->pools[API_POOL_CONSOLE_SESSIONS], r->holder.text);
+        ops[1] = (struct store_op){.is_delete = true, .key = room.evict};
+        request_txn(r, &room.unchanged, 1, ops, room.evict.n ? 2 : 1, code_stored);
+    }
+}
+
+static void session_stored(struct api_request *r, const struct store_result *result)
+{
+    if (result->rc == -E_CONFLICT)
+        fail_ended(r, PRESENTED_CODE);
+    else
+        respond(r, result);
+}
+
+static void create_session(struct api_request *r)
+{
+    const struct console_record record = record_for(r, (int64_t)CONSOLE_SESSION_HOURS * 3600);
+    const struct signed_code *code = &r->console_login->code;
+    /* Of no user, so that no login evicts it. */
+    const struct console_record used = {
+        .pool = CONSOLE_POOL_CERTIFICATES, .expires_s = code->expires_s, .user = "", .holder = ""};
+    const struct store_compare unused = {.kind = code->id.n ? STORE_COMPARE_MOD_REVISION
+                                                            : STORE_COMPARE_EXISTS,
+                                         .key = r->console_login->key};
+    struct store_op ops[2] = {{.is_delete = true, .key = unused.key}};
+    if (issue(r, &record, SESSION_PREFIX, "token", &ops[1]) < 0 ||
+        (code->id.n && console_record_put(&r->work, code->id, &used, &ops[0]) < 0))
+        fail_memory(r);
+    else
+        request_txn(r, &unused, 1, ops, 2, session_stored);
+}
+
+static void delete_session(struct api_request *r)
+{
+    const struct store_op op = {.is_delete = true, .key = r->console_login->key};
+    request_txn(r, NULL, 0, &op, 1, respond);
+}
+
+static const struct route {
+    const char *method, *path;
+    void (*handle)(struct api_request *r);
+    enum presented needs;
+    const char *otherwise;
+} routes[] = {
+    {"POST", CONSOLE_CODE_PATH, create_code, PRESENTED_CREDENTIAL,
+     "a session cannot create login links"},
+    {"POST", CONSOLE_SESSION_PATH, create_session, PRESENTED_CODE,
+     "the bearer token must be a login code"},
+    {"DELETE", CONSOLE_SESSION_PATH, delete_session, PRESENTED_SESSION,
+     "the bearer token must be that of a session"},
+};
+
+bool console_login_handle(struct api_request *r)
+{
+    for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++) {
+        const struct route *route = &routes[i];
+        if (!is_request(r, route->method, route->path))
+            continue;
+        if (!r->api->web_console)
+            fail_disabled(r);
+        else if (r->as)
+            fail_status(r, 403, "Forbidden", NULL,
+                        "an impersonated user cannot log in to the web console: use that user's "
+                        "own credentials");
+        else if (route->needs == PRESENTED_CREDENTIAL && r->origin.p) /* as behind kubectl proxy */
+            fail_status(r, 403, "Forbidden", NULL,
+                        "a web page cannot create login links: run `keelson ui`");
+        else if (!r->console_login || r->console_login->presented != route->needs)
+            fail_status(r, 403, "Forbidden", NULL, "%s", route->otherwise);
+        else
+            route->handle(r);
+        return true;
+    }
+    return false;
+}
+
+static struct api_request *find_ended_watch(struct api *api)
+{
+    struct api_request *r;
+    LIST_EACH (r, &api->requests, link) {
+        if (r->watching && r->head_sent && has_ended(r))
+            return r;
+    }
+    return NULL;
+}
+
+void console_login_tick(struct api *api)
+{
+    /* From the start each time: ending one request can end others. */
+    for (struct api_request *r; (r = find_ended_watch(api));) {
+        request_enter(r);
+        request_end(r);
+        request_leave(r);
+    }
+    if (loop_now_ms(api->loop) - api->console_swept_ms >= SWEEP_INTERVAL_MS &&
+        store_leading(api->store)) {
+        api->console_swept_ms = loop_now_ms(api->loop);
+        console_record_sweep(api->store, now_s(api));
+    }
+}

@@ -1,0 +1,39 @@
+/*
+ * Login to the web console, for users whose credential a browser cannot present.
+ *
+ *   POST /console/code        with a certificate or a token   a code, and a link with it
+ *   POST /console/session     with the code as bearer token   a session token; the code is used up
+ *   DELETE /console/session   with the session token          logout
+ *
+ * Both stand for the original credential, which their record (console_record.h) holds and each
+ * request checks again. They grant nothing more, so these paths need no authorization. TokenReview
+ * does not know them: they are valid only at API servers. The setup page makes its code without
+ * the API (signed_code.h).
+ */
+#ifndef API_AUTH_CONSOLE_LOGIN_H
+#define API_AUTH_CONSOLE_LOGIN_H
+
+#include "controlplane/api/request.h"
+
+#define CONSOLE_CODE_PATH    "/console/code"
+#define CONSOLE_SESSION_PATH "/console/session"
+#define CONSOLE_CODE_PREFIX  "keelson-code."
+
+enum { CONSOLE_CODE_MINUTES = 5 };
+
+/* Whether a bearer token has the form of a code or of a session token. */
+bool console_login_owns(struct str token);
+/* A step (request.h) that sets the user of such a token. */
+int console_login_authenticate(struct api_request *r, struct str token,
+                               void (*resume)(struct api_request *r));
+/* Steps after any other authentication. A request for a code keeps its credential. */
+int console_login_keep_certificate(struct api_request *r, int64_t not_after_s);
+int console_login_keep_token(struct api_request *r, struct str token);
+/* A step that refuses a session that has ended since its authentication. */
+int console_login_check(struct api_request *r);
+/* false: another path. */
+bool console_login_handle(struct api_request *r);
+/* Closes the watches of sessions that have ended, and deletes expired records. */
+void console_login_tick(struct api *api);
+
+#endif

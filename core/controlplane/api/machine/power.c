@@ -1,0 +1,367 @@
+/* See power.h. */
+#include "controlplane/api/machine/power.h"
+
+#include <stdio.h>
+
+#include "controlplane/api/admission/webhook/webhook.h"
+#include "controlplane/api/audit/audit.h"
+#include "controlplane/api/machine/lock.h"
+#include "controlplane/api/machine/machine.h"
+#include "controlplane/api/reply.h"
+#include "controlplane/api/server.h"
+#include "controlplane/api/status.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/condition.h"
+#include "lib/port/crypto.h"
+#include "kube/machine_api/machine_power.h"
+#include "kube/volume/data_disks.h"
+#include "kube/volume/storage.h"
+
+enum { MESSAGE_MAX_BYTES = 900 };
+
+/* One attempt, in the write's arena. */
+struct power {
+    struct write *w;
+    const char *verb;   /* "reboot" */
+    const char *action; /* "Reboot" */
+    bool reset, force, keep_configuration;
+    const struct json *node;
+    unsigned local_volumes; /* PersistentVolumes on its disk */
+    char id[37];
+};
+
+static int refuse(const struct power *p, const char *fmt, ...) PRINTF_LIKE(2, 3);
+static int refuse(const struct power *p, const char *fmt, ...)
+{
+    char why[MESSAGE_MAX_BYTES];
+    va_list ap;
+    va_start(ap, fmt);
+    str_shorten_vformat(why, sizeof why, fmt, ap);
+    va_end(ap);
+    return fail_status(p->w->r, 409, "Conflict", NULL, "cannot %s node " STR_FMT ": %s",
+                       cstr_eq(p->verb, "shutdown") ? "shut down" : p->verb, STR_ARG(p->w->name),
+                       why);
+}
+
+static int check_options(const struct power *p)
+{
+    struct write *w = p->w;
+    if (p->reset && !json_path_str(w->view, "nodeUID").n)
+        field_required(&w->errors, FIELD(NULL, "nodeUID"),
+                       "a reset erases the machine, and must name the metadata.uid of its Node");
+    if (!p->reset && p->keep_configuration)
+        field_forbidden(&w->errors, FIELD(NULL, "keepConfiguration"), "applies only to a reset");
+    return w->errors.count ? fail_invalid(w) : 0;
+}
+
+static int check_machine(const struct power *p)
+{
+    struct write *w = p->w;
+    struct str uid = json_path_str(w->view, "nodeUID");
+    struct str boot = json_path_str(w->old, "status.bootID");
+    if (boot.n && !json_path_bool(w->old, "status.appliance", false))
+        return fail_bad_request(w->r,
+                                "%s is available only on the appliance, and node " STR_FMT
+                                " is a Linux host: use the host's own tools",
+                                p->verb, STR_ARG(w->name));
+    if (!p->node)
+        return refuse(p, "it has no Node object");
+    if (uid.n && !str_eq(uid, json_path_str(p->node, "metadata.uid")))
+        return refuse(p, "nodeUID is not the metadata.uid of this Node");
+    if (!boot.n || !str_eq(boot, json_path_str(p->node, "status.nodeInfo.bootID")))
+        return fail_code(w->r, -E_UNAVAILABLE,
+                         "the node has not reported its current boot yet: it is starting, or runs "
+                         "a release without the machine API");
+    return 0;
+}
+
+static int check_other_activity(const struct power *p)
+{
+    const struct json *machine = p->w->old, *earlier = json_path(machine, "spec.power");
+    const char *release = json_path_cstr(machine, "status.release.phase");
+    const char *action = json_path_cstr(earlier, "action");
+    /* A shutdown on battery power cannot wait for the pods of a reboot. */
+    const bool replaces =
+        cstr_eq(action, p->action) || (cstr_eq(action, "Reboot") && cstr_eq(p->action, "Shutdown"));
+    const bool forces_earlier = p->force && replaces && !json_path_bool(earlier, "force", false);
+    if (machine_power_is_active(machine, p->w->now_us / 1000) && !forces_earlier)
+        return refuse(p, "the %s that %.256s requested at %s has not finished", action,
+                      json_path_cstr(earlier, "user"), json_path_cstr(earlier, "time"));
+    if (!cstr_eq(release, "Rebooting") && !cstr_eq(release, "Trial"))
+        return 0;
+    if (p->reset)
+        return refuse(p, "it is trying a new release; wait until that is confirmed or rolled back");
+    request_warn(p->w->r, "%s",
+                 cstr_eq(release, "Trial")
+                     ? "the node is trying a new release, and will roll it back"
+                     : "the node is already rebooting into a new release");
+    return 0;
+}
+
+static bool count_volume(void *ctx, struct store_value *v)
+{
+    struct power *p = ctx;
+    struct str node, data_disk;
+    const struct companion *labels = companion_of(
+        kind_find(schema_resource_find(STR(""), STR("v1"), STR("persistentvolumes"))), v);
+    p->w->a->failed |= !labels;
+    p->local_volumes += labels && companion_label(labels, STR(STORAGE_LOCAL_NODE), &node) &&
+                        str_eq(node, p->w->name) &&
+                        !companion_label(labels, STR(STORAGE_DISK_LABEL), &data_disk);
+    return labels != NULL;
+}
+
+static int warn_of_local_volumes(struct power *p)
+{
+    struct store_snapshot *snapshot;
+    if (store_snapshot_take(p->w->api->store, &snapshot) < 0)
+        return fail_memory(p->w->r);
+    store_snapshot_range(snapshot, STR("/core/persistentvolumes/"), STR("/core/persistentvolumes0"),
+                         count_volume, p);
+    store_snapshot_release(snapshot);
+    if (p->local_volumes)
+        request_warn(p->w->r, "the reset erases the data of %u local PersistentVolumes",
+                     p->local_volumes);
+    return 0;
+}
+
+static int require_force(const struct power *p, const char *hazard)
+{
+    if (!p->force)
+        return refuse(p, "%s. To proceed anyway, set \"force\": true", hazard);
+    request_warn(p->w->r, "forced: %s", hazard);
+    return 0;
+}
+
+static int check_reset(struct power *p, const char *hazard)
+{
+    int rc = hazard ? require_force(p, hazard) : 0;
+    if (rc == 0 && p->keep_configuration && !json_path_bool(p->w->old, "status.joined", false))
+        rc = require_force(p, "its keelson.yaml has no join section, so with keepConfiguration it "
+                              "would create a second cluster with the same settings");
+    return rc ? rc : warn_of_local_volumes(p);
+}
+
+/* A reboot or shutdown may be the repair, so it is never refused. */
+static int take_lock(struct power *p)
+{
+    const char *hazard =
+        machine_lock_take(p->w, p->reset                     ? MAINTENANCE_RESET
+                                : cstr_eq(p->verb, "reboot") ? MAINTENANCE_REBOOT
+                                                             : MAINTENANCE_SHUTDOWN);
+    if (p->w->a->failed)
+        return fail_memory(p->w->r);
+    if (p->reset)
+        return check_reset(p, hazard);
+    if (hazard)
+        request_warn(p->w->r, "%s", hazard);
+    return 0;
+}
+
+static bool is_reachable(const struct json *node)
+{
+    const struct json *ready = condition_find(node, "Ready");
+    return ready && !str_is(json_path_str(ready, "status"), "Unknown");
+}
+
+static void set_request(const struct power *p)
+{
+    struct write *w = p->w;
+    struct arena *a = w->a;
+    const struct json *member =
+        object_load(w->api, a, MACHINE_GROUP, "members", STR(""), w->name, NULL);
+    struct json *request = json_new(a, JSON_OBJECT);
+    json_set_cstr(a, request, "action", p->action);
+    json_set_str(a, request, "bootID", json_path_str(w->old, "status.bootID"));
+    if (p->force)
+        json_set_bool(a, request, "force", true);
+    if (p->keep_configuration)
+        json_set_bool(a, request, "keepConfiguration", true);
+    if (p->reset && member)
+        json_set_cstr(a, request, "memberID", json_path_cstr(member, "spec.id"));
+    json_set_str(a, request, "nodeUID", json_path_str(p->node, "metadata.uid"));
+    json_set_cstr(a, request, "request", p->id);
+    json_set_cstr(a, request, "time", w->now);
+    json_set_cstr(a, request, "user", w->r->user.name);
+    w->object = json_clone(a, w->old);
+    json_set_path(a, w->object, "spec.power", request);
+    json_remove(json_get(w->object, "status"), "power");
+    json_set_path(a, w->object, "metadata.generation",
+                  json_new_i64(a, json_path_i64(w->old, "metadata.generation", 0) + 1));
+}
+
+/* One line, whatever the user's name contains. */
+static const char *describe(const struct power *p)
+{
+    struct buf user CLEANUP_BUF;
+    buf_init(&user, LIMIT_BODY_BYTES);
+    json_write_string(&user, str_of(p->w->r->user.name));
+    const char *text =
+        arena_printf(p->w->a, "%s of node " STR_FMT " requested by user %.512s%s", p->action,
+                     STR_ARG(p->w->name), buf_cstr(&user), p->force ? ", with force" : "");
+    return text ? text : "";
+}
+
+/* As the kubelet's events on its Node, where `kubectl describe node` finds them. */
+static struct json *new_event(const struct power *p)
+{
+    struct write *w = p->w;
+    struct arena *a = w->a;
+    struct json *event = json_new(a, JSON_OBJECT), *meta = json_object_at(a, event, "metadata");
+    const char *name = arena_printf(a, STR_FMT ".%.8s", STR_ARG(w->name), p->id);
+    const char *reason = arena_printf(a, "%sRequested", p->action);
+    json_set_cstr(a, meta, "name", name ? name : "");
+    json_set_cstr(a, meta, "namespace", "default");
+    json_set_cstr(a, meta, "uid", p->id);
+    json_set_cstr(a, meta, "creationTimestamp", w->now);
+    struct json *about = json_object_at(a, event, "involvedObject");
+    json_set_cstr(a, about, "kind", "Node");
+    json_set_str(a, about, "name", w->name);
+    json_set_str(a, about, "uid", w->name);
+    json_set_cstr(a, event, "reason", reason ? reason : "");
+    json_set_cstr(a, event, "message", describe(p));
+    json_set_path(a, event, "source.component", json_new_cstr(a, "kube-apiserver"));
+    json_set_cstr(a, event, "firstTimestamp", w->now);
+    json_set_cstr(a, event, "lastTimestamp", w->now);
+    json_set_i64(a, event, "count", 1);
+    json_set_cstr(a, event, "type", p->reset ? "Warning" : "Normal");
+    json_set_cstr(a, event, "reportingComponent", "kube-apiserver");
+    json_set_cstr(a, event, "reportingInstance", w->api->node_name);
+    return event;
+}
+
+static int put_event(const struct power *p)
+{
+    struct write *w = p->w;
+    const struct schema_resource *events = schema_resource_find(STR(""), STR("v1"), STR("events"));
+    struct json *event = new_event(p);
+    struct buf text CLEANUP_BUF;
+    buf_init(&text, LIMIT_OBJECT_BYTES);
+    struct str key =
+        object_key(w->a, events, STR("default"), json_path_str(event, "metadata.name"));
+    int rc = w->a->failed ? -E_NOMEM : object_encode(w->a, events, event, &text);
+    if (rc == 0)
+        write_put(w, key, arena_str(w->a, buf_str(&text)));
+    return rc;
+}
+
+static void respond(const struct power *p)
+{
+    struct api_request *r = p->w->r;
+    struct arena *a = &r->arena;
+    struct json *status = status_object(
+        a, 201, NULL, arena_printf(a, "%s%s", describe(p), r->dry_run ? " (dry run)" : ""));
+    struct json *details = json_object_at(a, status, "details");
+    json_set_str(a, details, "name", p->w->name);
+    json_set_cstr(a, details, "group", MACHINE_GROUP);
+    json_set_cstr(a, details, "kind", "nodemachines");
+    json_set_cstr(a, details, "uid", p->id);
+    if (a->failed)
+        fail_memory(r);
+    else
+        reply_tree(r, 201, status);
+}
+
+static void stored(struct api_request *r, const struct store_result *result)
+{
+    const struct power *p = r->state;
+    r->state = NULL;
+    if (result->rc == 0) {
+        log_info("%s (request %s)", describe(p), p->id);
+        audit_annotate(r, MACHINE_GROUP "/request", p->id);
+        audit_annotate(r, MACHINE_GROUP "/node-uid", json_path_cstr(p->node, "metadata.uid"));
+        if (p->force)
+            audit_annotate(r, MACHINE_GROUP "/force", "true");
+        respond(p);
+    } else if (result->rc != -E_CONFLICT) {
+        fail_store(r, result->rc);
+    } else if (++r->attempts < WRITE_RETRIES) {
+        power_handle(r);
+    } else {
+        fail_modified(r, p->w->resource, p->w->name);
+    }
+}
+
+static void submit(struct power *p)
+{
+    struct write *w = p->w;
+    int rc = put_event(p);
+    if (rc == 0)
+        rc = object_encode(w->a, w->resource, w->object, &w->stored);
+    write_compare(w, w->key, w->current->mod_revision);
+    write_put(w, w->key, buf_str(&w->stored));
+    if (rc < 0 || w->a->failed) {
+        fail_code(w->r, rc < 0 ? rc : -E_NOMEM, NULL);
+    } else if (w->errors.count) {
+        fail_invalid(w);
+    } else if (w->r->dry_run) {
+        respond(p);
+    } else {
+        w->r->state = p;
+        request_txn(w->r, w->compares, w->compare_count, w->ops, w->op_count, stored);
+    }
+}
+
+static void admitted(struct write *w)
+{
+    const char *verb = schema_resource_subresource(w->r->resource);
+    struct power *p = arena_alloc(w->a, sizeof *p);
+    if (!p) {
+        fail_memory(w->r);
+        return;
+    }
+    *p = (struct power){.w = w,
+                        .verb = verb,
+                        .action = cstr_eq(verb, "reboot")  ? "Reboot"
+                                  : cstr_eq(verb, "reset") ? "Reset"
+                                                           : "Shutdown",
+                        .reset = cstr_eq(verb, "reset"),
+                        .force = json_path_bool(w->view, "force", false),
+                        .keep_configuration = json_path_bool(w->view, "keepConfiguration", false),
+                        .node = object_load(w->api, w->a, "", "nodes", STR(""), w->name, NULL)};
+    if (write_load(w) != 0 || check_machine(p) != 0 || check_options(p) != 0 ||
+        check_other_activity(p) != 0)
+        return;
+    crypto_uuid(p->id);
+    set_request(p);
+    if (take_lock(p) != 0)
+        return;
+    if (!is_reachable(p->node))
+        request_warn(w->r,
+                     "the node is unreachable: the request expires in %d minutes, or when the "
+                     "node boots",
+                     POWER_REQUEST_TTL_MS / 60000);
+    submit(p);
+}
+
+/* An option that is misspelled or misplaced is an error: ignoring it could erase too much. */
+static int read_request(struct write *w)
+{
+    static const char *const fields[] = {"force", "keepConfiguration", "nodeUID"};
+    struct api_request *r = w->r;
+    for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++)
+        if (url_param(&r->url, fields[i]).p)
+            return fail_bad_request(r, "%s belongs in the JSON body, not in the query", fields[i]);
+    if (!str_trim(r->body).n) {
+        r->body = STR("{}");
+        r->content_type = STR("application/json");
+    }
+    int rc = body_read(r, w->a, r->resource, &w->view);
+    if (rc == 0 && r->warning_count > r->path_warnings)
+        rc = fail_bad_request(r, "strict decoding error: %s", r->warnings[--r->warning_count]);
+    struct str name = json_path_str(w->view, "metadata.name");
+    return rc != 0 || !name.n ? rc : body_check_names(r, w->view, "PowerRequest");
+}
+
+void power_handle(struct api_request *r)
+{
+    struct write *w = write_new(r, resource_main(r->resource), STR(""), r->url.name);
+    if (!w)
+        return;
+    r->warning_count = r->path_warnings;
+    w->subresource = schema_resource_subresource(r->resource);
+    w->again = power_handle;
+    if (read_request(w) == 0 && hooks_ask(w, "CREATE", admitted) == 0)
+        admitted(w);
+}

@@ -1,0 +1,172 @@
+/* See problems.h. */
+#include "controlplane/api/problems.h"
+
+#include "controlplane/api/server.h"
+#include "lib/base/log.h"
+#include "lib/base/share.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/utf8.h"
+
+enum { MAX_FAULTS = 1024, MESSAGE_BYTES = 700, ESCAPED_BYTES = 8 * MESSAGE_BYTES };
+
+struct fault {
+    struct list link;
+    enum api_severity severity;
+    int64_t expires_ms; /* 0: never */
+    char message[MESSAGE_BYTES];
+    char key[];
+};
+
+struct problems {
+    struct map by_key;
+    struct list by_severity[API_PROBLEM + 1]; /* oldest first */
+    uint64_t changes, rewordings;
+};
+
+int api_problems_new(struct api *api)
+{
+    struct problems *p = mem_zalloc(sizeof *p);
+    if (!p)
+        return -E_NOMEM;
+    list_init(&p->by_severity[API_WARNING]);
+    list_init(&p->by_severity[API_PROBLEM]);
+    api->problems = p;
+    return 0;
+}
+
+void api_problems_free(struct api *api)
+{
+    if (api->problems)
+        map_done(&api->problems->by_key, mem_free);
+    mem_free(api->problems);
+    api->problems = NULL;
+}
+
+static void remove_fault(struct problems *p, struct fault *f)
+{
+    map_remove(&p->by_key, str_of(f->key));
+    list_remove(&f->link);
+    mem_free(f);
+    p->changes++;
+}
+
+/* NULL if there is no room. A problem displaces a warning. */
+static struct fault *add_fault(struct problems *p, const char *key, enum api_severity severity)
+{
+    const size_t key_size = strlen(key) + 1;
+    if (p->by_key.count == MAX_FAULTS) {
+        struct fault *warning = LIST_FIRST(&p->by_severity[API_WARNING], struct fault, link);
+        if (severity == API_WARNING || !warning)
+            return NULL;
+        remove_fault(p, warning);
+    }
+    struct fault *f = mem_zalloc(sizeof *f + key_size);
+    if (!f || map_set(&p->by_key, str_of(key), f, NULL) < 0) {
+        mem_free(f);
+        return NULL;
+    }
+    memcpy(f->key, key, key_size);
+    f->severity = severity;
+    list_push_back(&p->by_severity[severity], &f->link);
+    p->changes++;
+    return f;
+}
+
+/* A message may quote a webhook. It must stay one line, and valid in JSON. */
+static void sanitize(char *message)
+{
+    const bool valid = utf8_valid(str_of(message));
+    for (unsigned char *c = (unsigned char *)message; *c; c++)
+        if (*c < ' ' || (*c >= 0x80 && !valid))
+            *c = *c < ' ' ? ' ' : '?';
+}
+
+void api_problem_set(struct api *api, const char *key, enum api_severity severity,
+                     const char *format, ...)
+{
+    struct problems *p = api->problems;
+    struct fault *f = map_get(&p->by_key, str_of(key));
+    char message[MESSAGE_BYTES];
+    va_list ap;
+    va_start(ap, format);
+    str_shorten_vformat(message, sizeof message, format, ap);
+    va_end(ap);
+    sanitize(message);
+    if (!f || f->severity != severity) {
+        if (f)
+            remove_fault(p, f);
+        if (!(f = add_fault(p, key, severity)))
+            return;
+        log_write(severity == API_PROBLEM ? LOG_ERR : LOG_WARN, "%s", message);
+    }
+    p->rewordings += !cstr_eq(f->message, message);
+    STR_MUST_COPY(f->message, sizeof f->message, str_of(message));
+}
+
+void api_problem_clear(struct api *api, const char *key)
+{
+    struct fault *f = map_get(&api->problems->by_key, str_of(key));
+    if (!f)
+        return;
+    log_info("no longer reported: %s", f->message);
+    remove_fault(api->problems, f);
+}
+
+void api_problem_note(struct api *api, const char *pool_name, const char *message)
+{
+    char key[MESSAGE_BYTES];
+    if (!str_format(key, sizeof key, "pool/%s", pool_name))
+        return;
+    api_problem_set(api, key, API_WARNING, "%s", message);
+    struct fault *f = map_get(&api->problems->by_key, str_of(key));
+    if (f)
+        f->expires_ms = loop_now_ms(api->loop) + SHARE_REPORTED_MS;
+}
+
+void api_problems_tick(struct api *api)
+{
+    struct fault *f, *next;
+    LIST_EACH_SAFE (f, next, &api->problems->by_severity[API_WARNING], link)
+        if (f->expires_ms && f->expires_ms <= loop_now_ms(api->loop))
+            api_problem_clear(api, f->key);
+}
+
+struct api_problem_state api_problems_state(const struct api *api)
+{
+    const struct problems *p = api->problems;
+    return (struct api_problem_state){p->by_key.count, p->changes, p->rewordings};
+}
+
+static bool take_room(const char *message, size_t *room_bytes)
+{
+    CLEANUP_BUF struct buf text;
+    buf_init(&text, ESCAPED_BYTES);
+    json_write_string(&text, str_of(message));
+    if (text.failed || buf_len(&text) >= *room_bytes)
+        return false;
+    *room_bytes -= buf_len(&text) + 1;
+    return true;
+}
+
+void api_problems_list(struct api *api, struct arena *a, size_t max_bytes, struct json *report)
+{
+    static const char *const names[] = {[API_WARNING] = "warnings", [API_PROBLEM] = "problems"};
+    struct problems *p = api->problems;
+    for (int severity = API_PROBLEM; severity >= API_WARNING; severity--) {
+        struct json *lines = json_array_at(a, report, names[severity]);
+        struct fault *f;
+        size_t omitted = 0;
+        char last[100];
+        LIST_EACH (f, &p->by_severity[severity], link) {
+            if (!omitted && take_room(f->message, &max_bytes))
+                json_append(a, lines, json_new_cstr(a, f->message));
+            else
+                omitted++;
+        }
+        if (!omitted)
+            continue;
+        STR_MUST_FORMAT(last, sizeof last, "%s not shown: %zu%s; see the member's log",
+                        names[severity], omitted, p->by_key.count == MAX_FAULTS ? " or more" : "");
+        json_append(a, lines, json_new_cstr(a, last));
+    }
+}

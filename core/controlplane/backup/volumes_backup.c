@@ -1,0 +1,338 @@
+/*
+ * One pass over the volumes of a Backup. See volumes.h. An entry of status.volumes.claims goes
+ *
+ *   Waiting --new file--> Pending --> Succeeded --new file--> Pending ...
+ *                            `--> Failed, until a retry succeeds
+ *
+ * and has a dueTime exactly while its node has work. The entry of a claim that is gone stays if
+ * the claim was backed up, because a restore finds the repository by it.
+ */
+#include <stdlib.h>
+
+#include "controlplane/backup/default_backup.h"
+#include "controlplane/backup/volumes_int.h"
+#include "lib/base/map.h"
+#include "lib/base/mem.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/selector.h"
+#include "lib/codec/time.h"
+#include "lib/port/crypto.h"
+#include "kube/volume/storage.h"
+#include "kube/volume/volume_backup.h"
+#include "kube/volume/volume_encryption.h"
+#include "controlplane/store/backup/backup.h"
+
+enum { PASSWORD_BYTES = 24, DIRECTORY_ID_BYTES = 4, MAX_REMOVED = 1000, NAME_BYTES = 320 };
+
+struct pass {
+    struct volume_pass *x;
+    struct arena *a;
+    const char *name;
+    const struct json *spec; /* of the volumes */
+    struct selector selector;
+    struct str time;    /* of the newest file */
+    bool new_file;      /* no backups were requested for it yet */
+    bool inherited;     /* the status is that of the cluster that this one was restored from */
+    struct map before;  /* NAMESPACE/NAME -> entry; those of selected claims are taken out */
+    struct map due;     /* the name of a volume -> its entry in the stored status */
+    struct json *nodes; /* that were checked for a password, as keys */
+    struct json **entries;
+    size_t count;
+};
+
+static bool has_password(struct store *store, struct str node)
+{
+    static const char prefix[] = "/core/secrets/kube-system/" VOLUME_REPOSITORY_SECRET_PREFIX;
+    char key[sizeof prefix + NAME_BYTES];
+    memcpy(key, prefix, sizeof prefix);
+    return str_copy(key + sizeof prefix - 1, NAME_BYTES, node) && store_get(store, str_of(key));
+}
+
+bool volume_backups_are_ready(const struct volume_backups *v, const struct json *backup)
+{
+    const struct json *status = json_path(backup, "status.volumes");
+    const struct store_value *id = store_get(v->store, STR(BACKUP_CLUSTER_ID_KEY));
+    if (!json_path(backup, "spec.volumes"))
+        return true;
+    if (!id || !str_eq(store_value_bytes(id), json_path_str(status, "cluster")))
+        return false;
+    for (const struct json *c = json_first(json_get(status, "claims")); c; c = c->next)
+        if (json_get(c, "volumeName") && !has_password(v->store, json_path_str(c, "node")))
+            return false;
+    return true;
+}
+
+/* The directory is random too: clusters may share a target, and the names of their nodes. */
+static void ensure_password(struct pass *p, struct str node)
+{
+    struct arena *a = p->a;
+    uint8_t random[PASSWORD_BYTES + DIRECTORY_ID_BYTES];
+    char password[2 * PASSWORD_BYTES + 1], id[2 * DIRECTORY_ID_BYTES + 1];
+    if (json_get_str(p->nodes, node))
+        return;
+    json_set_key(a, p->nodes, node, json_new_bool(a, true));
+    if (has_password(p->x->v->store, node))
+        return;
+    crypto_random(random, sizeof random);
+    hex_encode(password, random, PASSWORD_BYTES);
+    hex_encode(id, random + PASSWORD_BYTES, DIRECTORY_ID_BYTES);
+    struct json *secret = json_new(a, JSON_OBJECT), *data = json_object_at(a, secret, "stringData");
+    json_set_cstr(a, secret, "apiVersion", "v1");
+    json_set_cstr(a, secret, "kind", "Secret");
+    json_set_bool(a, secret, "immutable", true);
+    json_set_cstr(a, json_object_at(a, secret, "metadata"), "name",
+                  arena_printf(a, VOLUME_REPOSITORY_SECRET_PREFIX STR_FMT, STR_ARG(node)));
+    json_set_cstr(a, data, "password", password);
+    json_set_cstr(a, data, "directory", arena_printf(a, STR_FMT "-%s", STR_ARG(node), id));
+    plan_create(p->x->plan, "/api/v1/namespaces/kube-system/secrets", secret, NULL,
+                PLAN_TOLERATE_EXISTS);
+}
+
+/* ---- entries ---- */
+
+static void set_phase(struct pass *p, struct json *entry, const char *phase, struct str message)
+{
+    json_set_cstr(p->a, entry, "phase", phase);
+    json_remove(entry, "message");
+    if (message.n)
+        json_set_str(p->a, entry, "message", message);
+}
+
+static void set_idle(struct pass *p, struct json *entry, const char *phase, const char *message)
+{
+    set_phase(p, entry, phase, str_of(message));
+    json_remove(entry, "dueTime");
+}
+
+/* The API omits a zero, and the status must compare equal to what it has stored. */
+static void take_size(struct pass *p, struct json *entry, const struct json *result,
+                      const char *name)
+{
+    json_remove(entry, name);
+    if (json_path_i64(result, name, 0) > 0)
+        json_set_i64(p->a, entry, name, json_path_i64(result, name, 0));
+}
+
+/* A result may be for an earlier file, if the node was still busy with it. */
+static void take_result(struct pass *p, struct json *entry, const struct json *result)
+{
+    const struct str time = json_path_str(result, "request");
+    char text[VOLUME_MESSAGE_BYTES];
+    str_shorten(text, sizeof text, json_path_str(result, "message"));
+    const struct str message = str_of(text);
+    if (time.n >= TIME_TEXT || !time_text_ms(time, 0) || str_cmp(time, p->time) > 0 ||
+        str_cmp(time, json_path_str(entry, "dueTime")) < 0)
+        return;
+    if (!volume_backup_has_phase(result, "Succeeded")) {
+        set_phase(p, entry, "Failed", message);
+        return;
+    }
+    json_set_str(p->a, entry, "time", time);
+    take_size(p, entry, result, "sizeBytes");
+    take_size(p, entry, result, "addedBytes");
+    set_phase(p, entry, str_eq(time, p->time) ? "Succeeded" : "Pending", message);
+    json_remove(entry, "dueTime");
+    if (!str_eq(time, p->time))
+        json_set_str(p->a, entry, "dueTime", p->time);
+}
+
+static const char *reason_of_hold(struct pass *p, const struct json *claim)
+{
+    const struct object *o =
+        cache_get(p->x->v->restores, json_path_cstr(claim, "metadata.namespace"),
+                  json_path_cstr(claim, "metadata.name"));
+    return o && volume_backup_has_phase(json_get(object_json(o, p->a), "status"), "Failed")
+               ? VOLUME_BACKUP_RESTORE_FAILED
+               : VOLUME_BACKUP_HELD;
+}
+
+static const char *reason_to_skip(struct pass *p, const struct json *claim,
+                                  const struct json *volume)
+{
+    if (volume && !volume_pass_node_of(volume).n)
+        return "it is not a local volume";
+    if (storage_annotation(claim, VOLUME_RESTORE_HOLD).n)
+        return reason_of_hold(p, claim);
+    if (volume_check_is_open(p->x, volume))
+        return "the cluster was restored, and its node has not found its data yet";
+    return storage_annotation(volume, STORAGE_LOCAL_MADE).n ? NULL : "no pod has used it yet";
+}
+
+static void update_entry(struct pass *p, struct json *entry, const struct json *claim)
+{
+    const struct json *volume = volume_pass_volume_of(p->x, claim);
+    const char *skip = reason_to_skip(p, claim, volume);
+    const struct str name = json_path_str(volume, "metadata.name");
+    const bool same = !p->inherited && str_eq(name, json_path_str(entry, "volumeName"));
+    if (p->inherited && volume_backup_covers(entry))
+        volume_check_request(p->x, volume);
+    json_remove(entry, "volumeName");
+    if (skip) {
+        set_idle(p, entry, "Skipped", skip);
+        return;
+    }
+    ensure_password(p, volume_pass_node_of(volume));
+    json_set_str(p->a, entry, "volumeName", name);
+    json_remove(entry, "encrypted");
+    if (storage_is_encrypted(volume))
+        json_set_bool(p->a, entry, "encrypted", true);
+    if (!same)
+        set_idle(p, entry, "Waiting", "");
+    if (json_get(entry, "dueTime"))
+        take_result(p, entry, volume_backup_result(p->a, volume, str_of(p->name)));
+    if (p->new_file || !json_get(entry, "node") || json_get(entry, "dueTime")) /* also renamed */
+        json_set_str(p->a, entry, "node", volume_pass_node_of(volume));
+    if (p->new_file && !json_get(entry, "dueTime")) {
+        set_phase(p, entry, "Pending", STR(""));
+        json_set_str(p->a, entry, "dueTime", p->time);
+    }
+}
+
+static bool is_selected(const struct pass *p, const char *ns, const struct json *claim)
+{
+    const struct json *list = json_get(p->spec, "namespaces"), *n = json_first(list);
+    while (n && !str_is(json_str(n), ns))
+        n = n->next;
+    return (n || !json_count(list)) &&
+           selector_matches(&p->selector, json_path(claim, "metadata.labels"));
+}
+
+static struct str key_of(struct arena *a, const char *ns, const char *name)
+{
+    return str_of(arena_printf(a, "%s/%s", ns, name));
+}
+
+static bool add_claim(void *ctx, struct object *o)
+{
+    struct pass *p = ctx;
+    const struct json *claim = object_json(o, p->a);
+    if (!claim || !is_selected(p, o->namespace, claim))
+        return true;
+    const struct json *before = map_remove(&p->before, key_of(p->a, o->namespace, o->name));
+    struct json *entry = before ? json_clone(p->a, before) : json_new(p->a, JSON_OBJECT);
+    json_set_cstr(p->a, entry, "namespace", o->namespace);
+    json_set_cstr(p->a, entry, "name", o->name);
+    update_entry(p, entry, claim);
+    p->entries[p->count++] = entry;
+    return true;
+}
+
+static int by_name(const void *a, const void *b)
+{
+    const struct json *x = *(struct json *const *)a, *y = *(struct json *const *)b;
+    const int order = str_cmp(json_path_str(x, "namespace"), json_path_str(y, "namespace"));
+    return order ? order : str_cmp(json_path_str(x, "name"), json_path_str(y, "name"));
+}
+
+static int newest_first(const void *a, const void *b)
+{
+    const struct json *x = *(struct json *const *)a, *y = *(struct json *const *)b;
+    const int order = str_cmp(json_path_str(y, "time"), json_path_str(x, "time"));
+    return order ? order : by_name(a, b);
+}
+
+static void add_removed(struct pass *p)
+{
+    const size_t first = p->count;
+    struct map_iter it;
+    void *before;
+    for (map_iter_init(&p->before, &it); map_iter_next(&p->before, &it, NULL, &before);) {
+        if (!json_get(before, "time"))
+            continue;
+        struct json *entry = p->entries[p->count++] = json_clone(p->a, before);
+        json_remove(entry, "volumeName");
+        set_idle(p, entry, "Removed", "");
+    }
+    qsort(p->entries + first, p->count - first, sizeof(struct json *), newest_first);
+    if (p->count - first > MAX_REMOVED)
+        p->count = first + MAX_REMOVED;
+}
+
+/* ---- the pass ---- */
+
+static struct json *new_status(struct pass *p, const struct json *before)
+{
+    const size_t max = cache_count(p->x->v->claims) + json_count(json_get(before, "claims"));
+    struct json *status = json_new(p->a, JSON_OBJECT);
+    const struct json *selector = json_get(p->spec, "selector");
+    if (!(p->entries = arena_alloc(p->a, (max + 1) * sizeof(struct json *))) ||
+        (selector && selector_from_object(p->a, selector, &p->selector, NULL) < 0))
+        return NULL;
+    p->inherited = !str_eq(json_path_str(before, "cluster"), p->x->cluster);
+    p->new_file = !p->inherited && p->time.n && !str_eq(p->time, json_path_str(before, "time"));
+    cache_each(p->x->v->claims, add_claim, p);
+    add_removed(p);
+    qsort(p->entries, p->count, sizeof(struct json *), by_name);
+    for (size_t i = 0; i < p->count; i++)
+        json_append(p->a, json_array_at(p->a, status, "claims"), p->entries[i]);
+    json_set_str(p->a, status, "cluster", p->x->cluster);
+    if (p->time.n)
+        json_set_str(p->a, status, "time", p->time);
+    return status;
+}
+
+static bool request_if_due(void *ctx, struct object *o)
+{
+    struct pass *p = ctx;
+    const bool due = map_get(&p->due, str_of(o->name));
+    if (due || object_mentions(o, STR(".backup.machine.keelson.dev/")))
+        volume_pass_request(p->x, object_json(o, p->a), p->name, due ? p->time : STR(""));
+    return true;
+}
+
+static int index_entries(struct pass *p, const struct json *status)
+{
+    int rc = 0;
+    for (struct json *c = json_first(json_get(status, "claims")); c && rc == 0; c = c->next) {
+        rc = map_set(&p->before,
+                     key_of(p->a, json_path_cstr(c, "namespace"), json_path_cstr(c, "name")), c,
+                     NULL);
+        if (rc == 0 && json_get(c, "dueTime"))
+            rc = map_set(&p->due, json_path_str(c, "volumeName"), c, NULL);
+    }
+    return rc;
+}
+
+/* Annotations follow only a stored status, so that no result is removed before it is recorded. */
+static int run(struct pass *p, struct json *backup)
+{
+    const struct json *before = json_path(backup, "status.volumes");
+    if (index_entries(p, before) < 0)
+        return -E_NOMEM;
+    struct json *status = p->spec ? new_status(p, before) : NULL;
+    const char *path = arena_printf(p->a, BACKUPS_PATH "/%s/status", p->name);
+    if ((p->spec && !status) || p->a->failed)
+        return -E_NOMEM;
+    if (status ? before && json_equal(status, before) : !before) {
+        cache_each(p->x->v->volumes, request_if_due, p);
+        return 0;
+    }
+    json_remove(json_get(backup, "status"), "volumes");
+    if (status)
+        json_set_path(p->a, backup, "status.volumes", status);
+    plan_barrier(p->x->plan); /* checks are requested only while the status is inherited */
+    plan_update(p->x->plan, path, backup, p->x->v->backups);
+    return 0;
+}
+
+int volume_backups_reconcile(struct volume_pass *x, const char *name)
+{
+    const struct object *o = cache_get(x->v->backups, "", name);
+    struct json *backup = o ? object_json(o, x->a) : NULL;
+    struct pass p = {.x = x,
+                     .a = x->a,
+                     .name = name,
+                     .spec = json_path(backup, "spec.volumes"),
+                     .time = json_path_str(backup, "status.time"),
+                     .nodes = json_new(x->a, JSON_OBJECT)};
+    if (!p.time.n) /* its files are lost */
+        p.time = json_path_str(backup, "status.volumes.time");
+    if (backup)
+        plan_report_failures(x->plan, backup, "backup-controller");
+    map_init(&p.before);
+    map_init(&p.due);
+    const int rc = run(&p, backup);
+    map_done(&p.before, NULL);
+    map_done(&p.due, NULL);
+    return rc;
+}

@@ -1,0 +1,271 @@
+/*
+ * Compares the workloads of a node on trial with its baseline. The key is the node's name. Memory
+ * holds only how long each workload has been ready, so a new leader observes them again. See
+ * trial.h.
+ */
+#include "lib/codec/time.h"
+#include "controlplane/controllers/trial/node_workloads.h"
+#include "controlplane/controllers/upgrade/upgrade.h"
+
+#define MACHINES_PATH "/apis/machine.keelson.dev/v1alpha1/nodemachines"
+#define REMEDY                                                                   \
+    ". If the change is not at fault, raise spec.trialSeconds, or annotate the " \
+    "workload with " TRIAL_EXEMPT "=true"
+
+enum { POLL_MS = 500, OBSERVATION_MAX_MS = 60 * 1000, RENEWALS_PER_TIMEOUT = 6 };
+
+struct trial_controller {
+    struct ctl_unit unit;
+    struct cache *machines, *nodes;
+    struct map observations; /* by node name */
+};
+
+struct observation {
+    uint64_t baseline_hash;
+    int64_t written_ms;
+    struct observed_workload {
+        bool recovered;
+        uint32_t runs;
+        int64_t since_ms;
+    } workloads[]; /* in the order of the baseline */
+};
+
+struct comparison {
+    struct node_workloads all;
+    struct arena *arena;
+    int64_t now_ms, observation_max_ms, drain_start_ms;
+    struct cache *nodes;
+    const struct json *drained_node; /* NULL in a configuration trial */
+    const char *failure;             /* or NULL */
+    int64_t rank;                    /* of that failure */
+};
+
+static struct str annotation(const struct json *object, const char *name)
+{
+    return json_str(json_get(json_path(object, "metadata.annotations"), name));
+}
+
+static const char *describe_failure(struct comparison *c, const struct node_workload *w)
+{
+    struct arena *a = c->arena;
+    const struct str kind = json_path_str(w->reference, "kind");
+    const char *pod = w->unready_pod;
+    if (str_is(kind, "Pod"))
+        return arena_printf(a, "%s %s", w->name, w->state.evicted ? "was evicted" : "is not ready");
+    if (!pod && c->drained_node && !str_is(kind, "DaemonSet"))
+        pod = node_workload_count_pods(&c->all, w, "", c->drain_start_ms).unready;
+    if (pod)
+        return arena_printf(a, "%s is not ready: its pod %s", w->name, pod);
+    return arena_printf(a, "%s is not ready: it has %lld of %lld pods", w->name,
+                        (long long)w->state.cluster.ready, (long long)w->state.cluster.desired);
+}
+
+const char *trial_remedy(const char *reason)
+{
+    const char *failure = strstr(reason, TRIAL_AWAITS_WORKLOADS ": ");
+    if (failure && strstr(failure, TRIAL_ON_NODE))
+        return ". If that node already runs the new release, run `keelson upgrade rollback`" REMEDY;
+    return failure ? REMEDY : "";
+}
+
+static bool find_cordon(void *ctx, struct object *node)
+{
+    bool *found = ctx;
+    *found = object_mentions(node, STR(UPGRADE_CORDON));
+    return !*found;
+}
+
+/* Whether this node's pods have been replaced, so that those still missing are another node's: they
+ * are starting elsewhere, or may be waiting for a node that the Upgrade keeps cordoned. */
+static bool lacks_only_others(struct comparison *c, const struct health_workload *before,
+                              const struct node_workload *w)
+{
+    if (w->state.unready || str_is(json_path_str(w->reference, "kind"), "DaemonSet"))
+        return false;
+    const struct node_workload_pods pods = node_workload_count_pods(
+        &c->all, w, json_path_cstr(c->drained_node, "metadata.name"), c->drain_start_ms);
+    if (w->state.ready + pods.replacements < before->ready)
+        return false;
+    bool explained = pods.scheduled >= before->cluster.ready;
+    if (!explained)
+        cache_each(c->nodes, find_cordon, &explained);
+    return explained;
+}
+
+/* The verdict names the first that is not ready, or else the one that has changed last. */
+static void compare_workload(struct comparison *c, const struct json *entry,
+                             struct observed_workload *seen)
+{
+    const struct health_workload before = {
+        .cluster.ready = json_path_i64(entry, "clusterReady", 0),
+        .ready = json_path_i64(entry, "ready", 0),
+        .runs = (uint32_t)json_path_i64(entry, "runs", 0),
+    };
+    const int64_t version = json_path_i64(entry, "version", 0);
+    struct node_workload *w = node_workloads_get(&c->all, entry);
+    if (!w || !node_workload_resolve(&c->all, w, before.cluster.ready) ||
+        (version && w->version && version != w->version))
+        return;
+    bool recovered = health_workload_has_recovered(&before, &w->state, true);
+    if (!recovered && c->drained_node && !node_workload_can_return(&c->all, w, c->drained_node))
+        recovered = health_workload_has_recovered(&before, &w->state, false);
+    if (!recovered && c->drained_node)
+        recovered = lacks_only_others(c, &before, w);
+    if (recovered != seen->recovered || w->state.runs != seen->runs)
+        *seen = (struct observed_workload){recovered, w->state.runs, c->now_ms};
+    int64_t needed_s = health_workload_observation_s(&before, &w->state);
+    if (needed_s > c->observation_max_ms / 1000)
+        needed_s = c->observation_max_ms / 1000;
+    const int64_t rank = recovered ? seen->since_ms : INT64_MAX;
+    if ((recovered && c->now_ms - seen->since_ms >= needed_s * 1000) ||
+        (c->failure && rank <= c->rank))
+        return;
+    c->rank = rank;
+    c->failure = recovered ? arena_printf(c->arena, "%s has not stayed ready for %lld s", w->name,
+                                          (long long)needed_s)
+                           : describe_failure(c, w);
+}
+
+/* "" if all workloads pass. */
+static const char *find_failure(struct trial_controller *t, struct plan *p, struct observation *o,
+                                const struct json *machine, const struct json *baseline)
+{
+    const char *name = json_path_cstr(machine, "metadata.name");
+    const struct object *stored = cache_get(t->nodes, "", name);
+    const struct json *node = stored ? object_json(stored, plan_arena(p)) : NULL;
+    const bool drained = str_is(json_path_str(baseline, "subject"), "release");
+    const int64_t share_ms = trial_length_ms(machine, baseline) / 4;
+    struct comparison c = {
+        .arena = plan_arena(p),
+        .now_ms = loop_now_ms(t->unit.client.loop),
+        .observation_max_ms = share_ms < OBSERVATION_MAX_MS ? share_ms : OBSERVATION_MAX_MS,
+        .drain_start_ms = time_text_ms(json_path_str(baseline, "time"), INT64_MAX),
+        .nodes = t->nodes,
+        .drained_node = drained ? node : NULL,
+    };
+    struct observed_workload *seen = o->workloads;
+    if (drained && annotation(node, UPGRADE_CORDON).n)
+        return "the node is still cordoned";
+    node_workloads_init(&c.all, t->unit.ctl, p, name);
+    for (const struct json *e = json_first(json_get(baseline, "workloads")); e && !c.all.incomplete;
+         e = e->next)
+        compare_workload(&c, e, seen++);
+    if (c.all.incomplete)
+        c.failure = "the leader has not listed them yet";
+    node_workloads_done(&c.all);
+    return c.failure ? c.failure : "";
+}
+
+/* NULL: out of memory. */
+static struct observation *observation_of(struct trial_controller *t, const struct json *machine,
+                                          const struct json *baseline)
+{
+    const struct str name = json_path_str(machine, "metadata.name");
+    const uint64_t hash = str_hash(annotation(machine, TRIAL_BASELINE));
+    struct observation *o = map_get(&t->observations, name);
+    if (o && o->baseline_hash == hash)
+        return o;
+    mem_free(map_remove(&t->observations, name));
+    o = mem_zalloc(sizeof *o + json_count(json_get(baseline, "workloads")) * sizeof *o->workloads);
+    if (!o || map_set(&t->observations, name, o, NULL) < 0) {
+        mem_free(o);
+        return NULL;
+    }
+    o->baseline_hash = hash;
+    return o;
+}
+
+/* verdict NULL removes it. */
+static void annotate(struct trial_controller *t, struct plan *p, const struct json *machine,
+                     const char *verdict, bool keep_baseline)
+{
+    struct arena *a = plan_arena(p);
+    struct json *patch = json_new(a, JSON_OBJECT), *meta = json_object_at(a, patch, "metadata");
+    struct json *annotations = json_object_at(a, meta, "annotations");
+    const char *path =
+        arena_printf(a, MACHINES_PATH "/%s", json_path_cstr(machine, "metadata.name"));
+    json_set_str(a, meta, "resourceVersion", json_path_str(machine, "metadata.resourceVersion"));
+    json_set(a, annotations, TRIAL_VERDICT,
+             verdict ? json_new_cstr(a, verdict) : json_new(a, JSON_NULL));
+    if (!keep_baseline)
+        json_set(a, annotations, TRIAL_BASELINE, json_new(a, JSON_NULL));
+    if (path)
+        plan_patch(p, path, "application/merge-patch+json", patch, t->machines,
+                   PLAN_TOLERATE_NOT_FOUND);
+}
+
+static int judge(struct trial_controller *t, struct plan *p, const struct json *machine,
+                 const struct json *baseline)
+{
+    struct arena *a = plan_arena(p);
+    struct observation *o = observation_of(t, machine, baseline);
+    if (!o)
+        return -E_NOMEM;
+    const struct json *old = trial_verdict_of(a, machine, baseline);
+    const char *failure = find_failure(t, p, o, machine, baseline);
+    const int64_t now_ms = loop_now_ms(t->unit.client.loop);
+    plan_requeue(p, POLL_MS);
+    if (old && str_is(json_path_str(old, "failure"), failure) &&
+        now_ms - o->written_ms < trial_verdict_timeout_ms(machine, baseline) / RENEWALS_PER_TIMEOUT)
+        return 0;
+    struct json *verdict = json_new(a, JSON_OBJECT);
+    json_set_str(a, verdict, "request", json_path_str(baseline, "request"));
+    json_set_i64(a, verdict, "sequence", (uint32_t)json_path_i64(old, "sequence", 0) + 1);
+    json_set_cstr(a, verdict, "failure", failure);
+    CLEANUP_FREE char *text = a->failed ? NULL : ctl_text(verdict);
+    if (!text)
+        return -E_NOMEM;
+    o->written_ms = now_ms;
+    annotate(t, p, machine, text, true);
+    return 0;
+}
+
+static bool has_ended(const char *phase)
+{
+    return cstr_eq(phase, "Confirmed") || cstr_eq(phase, "Refused") || cstr_eq(phase, "Reverted") ||
+           cstr_eq(phase, "RolledBack") || cstr_eq(phase, "Superseded");
+}
+
+static int reconcile(void *ctx, const char *name, struct arena *a, struct plan *p, struct err *err)
+{
+    struct trial_controller *t = ctx;
+    const struct object *stored = cache_get(t->machines, "", name);
+    const struct json *machine = stored ? object_json(stored, a) : NULL;
+    const struct json *baseline = trial_baseline_of(a, machine);
+    int rc = 0;
+    if (trial_awaits_workloads(machine, baseline)) {
+        rc = judge(t, p, machine, baseline);
+    } else {
+        const bool needed = baseline && !has_ended(trial_phase(machine, baseline));
+        mem_free(map_remove(&t->observations, str_of(name)));
+        if (annotation(machine, TRIAL_VERDICT).n ||
+            (!needed && annotation(machine, TRIAL_BASELINE).n))
+            annotate(t, p, machine, NULL, needed);
+    }
+    return rc < 0 || a->failed ? err_set(err, E_NOMEM, "out of memory") : 0;
+}
+
+static void machine_changed(void *unit, struct object *old, struct object *new)
+{
+    struct trial_controller *t = unit;
+    const struct object *o = new ? new : old;
+    if (object_mentions(o, STR(TRIAL_BASELINE)))
+        controller_enqueue(t->unit.controller, o->name);
+}
+
+static void done(struct ctl_unit *u)
+{
+    map_done(&((struct trial_controller *)u)->observations, mem_free);
+}
+
+int trial_start(struct ctl *ctl)
+{
+    struct ctl_unit *u;
+    int rc = ctl_unit_new(ctl, sizeof(struct trial_controller), "trial", reconcile, &u);
+    if (rc < 0)
+        return rc;
+    struct trial_controller *t = (struct trial_controller *)u;
+    u->done = done;
+    rc = ctl_unit_listen(u, MACHINES_PATH, machine_changed, &t->machines);
+    return rc < 0 ? rc : ctl_unit_cache(u, "/api/v1/nodes", &t->nodes);
+}

@@ -1,9 +1,0 @@
-/* The volume backups of a Backup: those that failed, are overdue, or left a warning. */
-#ifndef HEALTH_VOLUME_BACKUPS_H
-#define HEALTH_VOLUME_BACKUPS_H
-
-#include "health/report.h"
-
-void health_volume_backups_check(struct health_report *r, const struct json *backup);
-
-#endif

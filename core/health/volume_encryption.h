@@ -1,9 +1,0 @@
-/* Locked volumes, and disks that cannot encrypt (storage/volume_encryption.h). */
-#ifndef HEALTH_VOLUME_ENCRYPTION_H
-#define HEALTH_VOLUME_ENCRYPTION_H
-
-#include "health/report.h"
-
-void health_volume_encryption_check(struct health_report *r, const struct json *node);
-
-#endif

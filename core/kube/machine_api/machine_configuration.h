@@ -1,0 +1,24 @@
+/* The state of the request in a NodeMachine's spec.configuration. kube/machine_api/node_configuration.h has
+ * the phases. */
+#ifndef PORT_MACHINE_CONFIGURATION_H
+#define PORT_MACHINE_CONFIGURATION_H
+
+#include "lib/codec/json.h"
+
+/* The message of a node that reboots for kernel.arguments starts with this. It is no phase, because
+ * release 0.2.0 takes an unknown phase for the end. */
+#define CONFIGURATION_REBOOTING "rebooting"
+/* What such a boot may take, from PID 1's start, in addition to the request's trialSeconds. */
+enum { CONFIGURATION_BOOT_S = 300 };
+
+bool node_configuration_is_rebooting(const struct json *status);
+/* Whether the node of this NodeMachine has a request that has neither ended nor expired. */
+bool node_configuration_in_progress(const struct json *machine);
+/* The phase in which its request has ended, or NULL. */
+const char *node_configuration_outcome(const struct json *machine);
+/* Whether an administrator has confirmed its request's firewall (controlplane/api/machine/firewall.h), and
+ * whether the node is still waiting for that. */
+bool node_configuration_has_confirmation(const struct json *machine);
+bool node_configuration_awaits_confirmation(const struct json *machine);
+
+#endif

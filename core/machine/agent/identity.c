@@ -1,0 +1,19 @@
+/* Reports what cannot change while the process runs: release, platform, role and boot. */
+#include "lib/base/limits.h"
+#include "machine/agent/parts.h"
+
+static int start(struct machine_agent *agent, void **ret_self)
+{
+    const struct machine_agent_options *o = machine_agent_options(agent);
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    machine_agent_set_status(agent, "version", json_new_cstr(&a, o->version));
+    machine_agent_set_status(agent, "appliance", json_new_bool(&a, o->appliance));
+    machine_agent_set_status(agent, "controlPlane", json_new_bool(&a, o->control_plane));
+    machine_agent_set_status(agent, "bootID", json_new_cstr(&a, o->boot_id));
+    machine_agent_set_status(agent, "joined", o->joined ? json_new_bool(&a, true) : NULL);
+    *ret_self = NULL;
+    return a.failed ? -E_NOMEM : 0;
+}
+
+const struct machine_part machine_part_identity = {.name = "identity", .start = start};

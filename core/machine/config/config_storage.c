@@ -1,0 +1,41 @@
+/* Validates `storage`. See config_check.h. */
+#include "machine/config/config_check.h"
+
+enum { MOUNT_POINT_MAX_BYTES = 200, WIPE_CODE_GROUPS = 4 };
+
+bool config_wipe_code_ok(struct str text)
+{
+    uint8_t bytes[2];
+    unsigned groups = 0;
+    for (struct str group; str_split(&text, '-', &group); groups++)
+        if (group.n != 2 * sizeof bytes || hex_decode(bytes, sizeof bytes, group) < 0)
+            return false;
+    return groups == WIPE_CODE_GROUPS;
+}
+
+bool config_mount_point_ok(struct str text)
+{
+    if (!str_starts(text, STR("/")) || text.n > MOUNT_POINT_MAX_BYTES)
+        return false;
+    for (struct str rest = str_make(text.p + 1, text.n - 1), part; str_split(&rest, '/', &part);)
+        if (!part.n || str_is(part, ".") || str_is(part, ".."))
+            return false;
+    return true;
+}
+
+static bool has(const struct config_value *v, const char *key)
+{
+    return !json_absent(json_get(v->json, key));
+}
+
+const char *config_check_data_disk(struct config_value *v)
+{
+    if (has(v, "disk") == has(v, "mount_point"))
+        return "either disk (on the appliance) or mount_point (on a Linux host)";
+    if (has(v, "wipe") && has(v, "import"))
+        return config_blame(v, "import", "either wipe or import");
+    if (has(v, "mount_point") && (has(v, "wipe") || has(v, "import")))
+        return config_blame(v, has(v, "wipe") ? "wipe" : "import",
+                            "wipe and import only together with disk");
+    return NULL;
+}

@@ -1,0 +1,227 @@
+/*
+ * Finds the state of one of the appliance's data disks, and its next step. See data_disks_int.h.
+ * While a disk is mounted and its selector is unchanged, no disk is read.
+ */
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <sys/sysmacros.h>
+
+#include "drivers/boot/disk_layout.h"
+#include "drivers/boot/sysfs.h"
+#include "drivers/host/inventory.h"
+#include "drivers/install/disk_search.h"
+#include "drivers/install/raw_disk.h"
+#include "machine/init/operations/data_disks_int.h"
+#include "machine/install/volume.h"
+
+/* The directory in /sys of the partition that is mounted; NULL: it is gone. */
+static const char *mounted_partition(struct data_disk *d)
+{
+    struct arena *a = d->call->arena;
+    struct stat st;
+    const char *link =
+        stat(d->mount_point, &st) < 0
+            ? NULL
+            : arena_printf(a, "/sys/dev/block/%u:%u", major(st.st_dev), minor(st.st_dev));
+    return link ? *sysfs_list(a, link) : NULL;
+}
+
+bool data_disk_is_read_only(struct data_disk *d)
+{
+    struct arena *a = d->call->arena;
+    const char *partition = mounted_partition(d);
+    const char *ext4 =
+        partition ? arena_printf(a, "/proc/fs/ext4/%s", sysfs_name(partition)) : NULL;
+    return ext4 && strstr(sysfs_text(a, ext4, "options"), "\nnorecovery");
+}
+
+const char *data_disk_failure(struct data_disk *d)
+{
+    struct arena *a = d->call->arena;
+    struct statvfs fs;
+    const char *partition = mounted_partition(d);
+    const char *ext4 = partition ? arena_printf(a, "/sys/fs/ext4/%s", sysfs_name(partition)) : NULL;
+    if (!ext4)
+        return a->failed ? NULL : "the disk has been disconnected";
+    const char *errors = sysfs_text(a, ext4, "errors_count");
+    if ((errors[0] && !cstr_eq(errors, "0")) || statvfs(d->mount_point, &fs) < 0 ||
+        (fs.f_flag & ST_RDONLY))
+        return "the kernel has found errors in its file system";
+    return NULL;
+}
+
+static void read_id(struct data_disk_candidate *c)
+{
+    CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
+    struct data_disk_layout layout;
+    if (!c->is_system && raw_disk_open(&disk, c->path, RAW_DISK_READ, NULL) == 0 &&
+        data_disk_layout_read(&disk.io, &layout))
+        gpt_guid_format(layout.partition.guid, c->id);
+}
+
+static void find_owners(struct data_disk *d)
+{
+    struct data_disk_record r;
+    for (size_t i = 0; i < d->machine.count; i++)
+        d->machine.disks[i].owner = NULL;
+    for (const struct json *m = json_first(d->all); m; m = m->next) {
+        if (m == d->config || data_disk_record_read(d->call, m->key.p, &r, NULL) < 0 || !r.id[0])
+            continue;
+        for (size_t i = 0; i < d->machine.count; i++)
+            if (cstr_eq(d->machine.disks[i].id, r.id))
+                d->machine.disks[i].owner = m->key.p;
+    }
+}
+
+/* Disks that storage drivers attach over the network are not among them. */
+static void list_disks(struct data_disk *d)
+{
+    struct arena *a = d->call->arena;
+    struct stat data = {0};
+    struct data_disk_candidate *disks = arena_alloc(a, INVENTORY_DEVICES_MAX * sizeof *disks);
+    size_t count = 0;
+    const char *boot = *sysfs_list(a, DEVICE_DISK);
+    stat(d->call->data_dir, &data);
+    for (const struct json *j = json_first(inventory_disks(a, "", data.st_dev)); j; j = j->next) {
+        const char *name = json_path_cstr(j, "name"), *path = arena_printf(a, "/dev/%s", name);
+        const char *link = arena_printf(a, "/sys/block/%s", name);
+        const char *dir = link ? *sysfs_list(a, link) : NULL;
+        if (!disks || !path || !dir || disk_is_remote(dir) || str_starts(str_of(name), STR("sr")))
+            continue;
+        disks[count] = (struct data_disk_candidate){
+            .path = path,
+            .model = json_path_cstr(j, "model"),
+            .serial = json_path_cstr(j, "serial"),
+            .wwid = json_path_cstr(j, "wwid"),
+            .size_bytes = (uint64_t)json_path_i64(j, "sizeBytes", 0),
+            .is_system = json_path_bool(j, "system", false) || cstr_eq(path, boot),
+            .read_only = json_path_bool(j, "readOnly", false)};
+        read_id(&disks[count++]);
+    }
+    d->machine = (struct data_disk_candidates){disks, count};
+}
+
+static bool selector_has_changed(const struct data_disk *d)
+{
+    return !json_equal(json_get(d->config, "disk"), d->record.selector);
+}
+
+static const struct data_disk_candidate *choose(struct data_disk *d, struct data_disk_request *r,
+                                                struct err *err)
+{
+    struct arena *a = d->call->arena;
+    const struct json *selector = json_get(d->config, "disk");
+    *r = (struct data_disk_request){.name = d->name,
+                                    .machine_id = sysfs_text(a, "/etc", "machine-id"),
+                                    .wipe = json_path_cstr(d->config, "wipe"),
+                                    .import = json_path_cstr(d->config, "import"),
+                                    .bound_id = d->record.id,
+                                    .bound_serial = d->record.serial,
+                                    .selector_changed = selector_has_changed(d),
+                                    .formats = d->record.formats};
+    const char *expected = disk_selector_parse(&selector, &r->selector);
+    if (expected) {
+        err_set(err, E_INVALID, "disk: expected %s", expected);
+        return NULL;
+    }
+    disk_search_resolve(a, r->selector.path, sizeof r->selector.path);
+    if (!d->machine.disks)
+        list_disks(d);
+    find_owners(d);
+    return data_disk_choose(d->machine.disks, d->machine.count, r, err);
+}
+
+static void plan_mounted(struct data_disk *d)
+{
+    struct arena *a = d->call->arena;
+    struct data_disk_request request;
+    const bool read_only = data_disk_is_read_only(d);
+    const char *why = !d->config  ? "it is no longer in the configuration"
+                      : read_only ? NULL
+                                  : data_disk_failure(d);
+    const bool changed = !why && selector_has_changed(d);
+    const struct data_disk_candidate *chosen = changed ? choose(d, &request, NULL) : NULL;
+    if (!why && (!d->record.id[0] || (changed && (!chosen || !cstr_eq(chosen->id, d->record.id)))))
+        why = "the selector no longer selects this disk";
+    if (why) {
+        d->step = DATA_DISK_STEP_UNMOUNT;
+        data_disk_report(d, "Unmounting", "%s", why);
+        return;
+    }
+    const char *partition = mounted_partition(d);
+    const char *up = partition ? arena_printf(a, "%s/..", partition) : NULL;
+    const char *disk = up ? *sysfs_list(a, up) : NULL;
+    if (disk)
+        json_set_cstr(a, d->status, "device", arena_printf(a, "/dev/%s", sysfs_name(disk)));
+    d->step = changed ? DATA_DISK_STEP_RECORD : DATA_DISK_STEP_NONE;
+    if (read_only)
+        data_disk_report(d, "Failed", DATA_DISK_READ_ONLY);
+    else
+        data_disk_report_mounted(d, d->record.id);
+}
+
+/* e2fsck would destroy whatever else has been put into the partition. */
+static void plan_mount(struct data_disk *d, const struct gpt_disk *disk, bool in_use)
+{
+    struct data_disk_layout layout;
+    struct volume_ext4 fs;
+    uint8_t uuid[sizeof fs.uuid];
+    if (!data_disk_layout_read(disk, &layout) ||
+        volume_read_ext4(disk, &layout.partition, &fs, NULL) < 0 ||
+        memcmp(fs.uuid, gpt_guid_to_uuid(layout.partition.guid, uuid), sizeof uuid) != 0) {
+        data_disk_report(d, "Failed",
+                         "the partition on %s does not start with the data disk's file system. "
+                         "Repair it on another machine, or erase it with its wipeCode",
+                         d->disk->path);
+    } else if (fs.has_errors && in_use) {
+        data_disk_report(d, "Failed", DATA_DISK_STILL_IN_USE);
+    } else {
+        d->step = DATA_DISK_STEP_MOUNT;
+        json_set_cstr(d->call->arena, d->status, "phase", fs.has_errors ? "Checking" : "Mounting");
+    }
+}
+
+static void plan_unmounted(struct data_disk *d)
+{
+    struct arena *a = d->call->arena;
+    CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
+    struct data_disk_request request;
+    struct err why = {0};
+    if (!(d->disk = choose(d, &request, &why))) {
+        data_disk_report(d, why.code == E_NOT_FOUND ? "Missing" : "Refused", "%s", why.text);
+        return;
+    }
+    const bool in_use = raw_disk_is_claimed(d->disk->path);
+    d->found = raw_disk_open(&disk, d->disk->path, RAW_DISK_READ, NULL) < 0
+                   ? (struct data_disk_inspection){.content = DATA_DISK_UNREADABLE}
+                   : data_disk_layout_inspect(&disk.io);
+    d->decision = data_disk_decide(d->disk, &d->found, in_use, &request);
+    json_set_cstr(a, d->status, "device", d->disk->path);
+    if (d->found.id[0])
+        json_set_cstr(a, d->status, "id", d->found.id);
+    if (d->decision.wipe_code[0])
+        json_set_cstr(a, d->status, "wipeCode", d->decision.wipe_code);
+    if (d->decision.action == DATA_DISK_REFUSE) {
+        data_disk_report(d, d->decision.refusal.code == E_IO ? "Failed" : "Refused", "%s",
+                         d->decision.refusal.text);
+    } else if (d->decision.action == DATA_DISK_MOUNT) {
+        plan_mount(d, &disk.io, in_use);
+    } else {
+        d->step = DATA_DISK_STEP_FORMAT;
+        json_set_cstr(a, d->status, "phase", "Formatting");
+    }
+}
+
+void data_disk_plan(struct data_disk *d, bool locked)
+{
+    struct err why = {0};
+    d->step = DATA_DISK_STEP_NONE;
+    if (data_disk_record_read(d->call, d->name, &d->record, &why) < 0)
+        data_disk_report(d, "Failed", "%s", why.text);
+    else if (data_disk_is_mounted(d->mount_point))
+        plan_mounted(d);
+    else if (!locked)
+        data_disk_report(d, "Pending", "waiting until work on a data disk has finished");
+    else if (d->config)
+        plan_unmounted(d);
+}

@@ -1,0 +1,248 @@
+/* Formats, checks, mounts and unmounts a data disk. See data_disks_int.h. */
+#include <ctype.h>
+#include <unistd.h>
+
+#include "lib/base/log.h"
+#include "drivers/boot/device_links.h"
+#include "drivers/boot/ext4_tools.h"
+#include "drivers/boot/modules.h"
+#include "drivers/boot/system_image.h"
+#include "drivers/install/disk_search.h"
+#include "drivers/install/raw_disk.h"
+#include "drivers/volume/data_disk_dir.h"
+#include "machine/init/operations/data_disks_int.h"
+#include "machine/install/blank.h"
+#include "machine/install/volume.h"
+#include "kernel-glue/abi/path.h"
+#include "kernel-glue/boot/disk_users.h"
+#include "kernel-glue/boot/disks.h"
+#include "lib/port/file.h"
+
+#define E2FSCK SYSTEM_DIR "/sbin/e2fsck"
+
+static void deserve_event(struct data_disk *d, const char *reason, const char *message)
+{
+    json_set_cstr(d->call->arena, d->call->result, "reason", reason);
+    json_set_cstr(d->call->arena, d->call->result, "message", message ? message : "");
+}
+
+static uint64_t partition_bytes(const struct gpt_disk *disk, const struct data_disk_layout *l)
+{
+    return (l->partition.last + 1 - l->partition.first) * disk->sector_bytes;
+}
+
+/* The kernel refuses to read the table again while a partition is open. */
+static int check_unused(const struct raw_disk *disk, struct err *err)
+{
+    CLEANUP_FD int lock = device_links_lock(err); /* an update opens every disk */
+    if (lock < 0)
+        return lock;
+    const int user = disk_users_find(disk->fd);
+    if (user)
+        return err_set(err, E_CONFLICT, "it is in use: process %d has it open", user);
+    if (disks_reread_partitions(disk->fd) == -E_BUSY)
+        return err_set(err, E_CONFLICT, "it is in use: one of its partitions is open");
+    return 0;
+}
+
+static int check_blank(const struct data_disk *d, const struct gpt_disk *disk, struct err *err)
+{
+    const int blank = blank_check(disk, BLANK_THOROUGH, NULL);
+    if (blank < 0)
+        return err_set(err, -blank, "cannot read it: %s", err_text(blank));
+    return blank ? 0
+                 : err_set(err, E_EXISTS, "it holds data. To erase it, set wipe: %s",
+                           d->decision.wipe_code);
+}
+
+/* What has been decided is checked once more while nothing else can claim the disk. */
+static int begin_format(struct data_disk *d, struct data_disk_layout *layout, struct err *err)
+{
+    CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
+    char id[GPT_GUID_TEXT];
+    int rc = raw_disk_open(&disk, d->disk->path, RAW_DISK_EXCLUSIVE, err);
+    if (rc < 0)
+        return rc;
+    if (d->decision.action == DATA_DISK_FORMAT_IF_BLANK && (rc = check_blank(d, &disk.io, err)) < 0)
+        return rc;
+    const struct data_disk_inspection now = data_disk_layout_inspect(&disk.io);
+    if (now.content != d->found.content || memcmp(now.digest, d->found.digest, SHA256_BYTES) != 0)
+        return err_set(err, E_BUSY, "its content has changed");
+    if ((rc = check_unused(&disk, err)) < 0 ||
+        (rc = data_disk_layout_begin(&disk.io, layout, err)) < 0)
+        return rc;
+    return data_disk_record_bind(d, gpt_guid_format(layout->partition.guid, id),
+                                 d->record.formats + 1, err);
+}
+
+static int format(struct data_disk *d, const char *path, struct err *err)
+{
+    CLEANUP_RAW_DISK struct raw_disk disk = {
+        .fd = -1}; /* while it is open, the path is this disk's */
+    struct data_disk_layout layout;
+    char id[GPT_GUID_TEXT];
+    int rc = raw_disk_open(&disk, path, RAW_DISK_WRITE, err);
+    if (rc < 0)
+        return rc;
+    if (d->decision.action == DATA_DISK_FORMAT_IF_BLANK)
+        disk_search_settle(d->call->arena);
+    d->machine.disks = NULL;
+    data_disk_plan(d, true);
+    if (d->call->arena->failed || d->step != DATA_DISK_STEP_FORMAT || !cstr_eq(d->disk->path, path))
+        return err_set(err, E_BUSY, "the disks have changed");
+    if ((rc = begin_format(d, &layout, err)) < 0)
+        return rc;
+    const struct ext4_new fs = {.device = path,
+                                .offset_bytes = layout.partition.first * disk.io.sector_bytes,
+                                .size_bytes = partition_bytes(&disk.io, &layout),
+                                .label = PARTITION_DATA,
+                                .uuid = gpt_guid_format(layout.partition.guid, id)};
+    if ((rc = ext4_tools_create(&fs, err)) < 0)
+        return rc;
+    if (disk.io.sync(disk.io.ctx) < 0)
+        return err_set(err, E_IO, "cannot flush it");
+    if ((rc = data_disk_layout_finish(&disk.io, err)) < 0)
+        return rc;
+    if (disks_reread_partitions(disk.fd) < 0)
+        log_info("%s: the kernel gets its partition when it is mounted", path);
+    deserve_event(d, "DataDiskFormatted",
+                  arena_printf(d->call->arena, "formatted %s as disk %s", path, id));
+    return 0;
+}
+
+int data_disk_make_mount_point(const char *path, struct err *err)
+{
+    int fd, rc = file_make_dir(FILE_HERE, path, 0755, (uid_t)-1, &fd, err);
+    if (rc < 0)
+        return rc;
+    if ((rc = disks_set_immutable(fd)) < 0)
+        log_warn("cannot make %s immutable: %s", path, err_text(rc));
+    close(fd);
+    return 0;
+}
+
+/* Replays the journal, which may bring errors to light. */
+static int mount_clean(struct data_disk *d, const char *partition, struct err *err)
+{
+    const int rc =
+        disks_mount(partition, "ext4", d->mount_point, false, "errors=remount-ro,prjquota", err);
+    const char *failure = rc == 0 ? data_disk_failure(d) : NULL;
+    if (failure && disks_detach(d->mount_point) < 0)
+        log_warn("cannot unmount %s", d->mount_point);
+    return failure ? err_set(err, E_CORRUPT, "%s", failure) : rc;
+}
+
+static int check_and_mount(struct data_disk *d, const char *partition, bool has_errors,
+                           struct err *err)
+{
+    CLEANUP_BUF struct buf log;
+    bool repaired;
+    buf_init(&log, EXT4_REPAIR_LOG_BYTES);
+    if (!has_errors)
+        ext4_tools_enable_encryption(SYSTEM_DIR "/sbin/tune2fs", partition);
+    if (!has_errors && mount_clean(d, partition, err) == 0) {
+        ext4_tools_record_repair(partition, d->mount_point, STR(""));
+        return 0;
+    }
+    if (raw_disk_is_claimed(partition))
+        return err_set(err, E_CONFLICT, "%s", DATA_DISK_STILL_IN_USE);
+    if (ext4_tools_refuses_writes(partition)) {
+        deserve_event(d, "DataDiskReadOnly", DATA_DISK_READ_ONLY);
+        return ext4_tools_mount_read_only(partition, d->mount_point, err);
+    }
+    int rc = ext4_tools_check(E2FSCK, partition, &log, &repaired, err);
+    if (rc < 0)
+        return rc;
+    if (repaired)
+        deserve_event(d, "DataDiskRepaired", "e2fsck has repaired its file system");
+    if ((rc = mount_clean(d, partition, err)) == 0)
+        ext4_tools_record_repair(partition, d->mount_point,
+                                 has_errors || repaired ? buf_str(&log) : STR(""));
+    return rc;
+}
+
+/* After a format, the kernel may still have the earlier partitions. */
+static int update_kernel(const struct raw_disk *disk, const struct data_disk_layout *l,
+                         struct err *err)
+{
+    const int rc =
+        disks_set_partition(disk->fd, l->number, l->partition.first * disk->io.sector_bytes,
+                            partition_bytes(&disk->io, l), err);
+    return rc < 0 && disks_reread_partitions(disk->fd) < 0 ? rc : 0;
+}
+
+static int mount_disk(struct data_disk *d, struct err *err)
+{
+    static const char *const modules[] = {"ext4", "quota_v2", NULL};
+    CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
+    struct data_disk_layout l;
+    struct volume_ext4 fs;
+    struct err why = {0};
+    char id[GPT_GUID_TEXT];
+    const char *path = d->disk->path;
+    int rc = raw_disk_open(&disk, path, d->disk->read_only ? RAW_DISK_READ : RAW_DISK_WRITE, err);
+    if (rc < 0)
+        return rc;
+    if (!data_disk_layout_read(&disk.io, &l) ||
+        !cstr_eq(gpt_guid_format(l.partition.guid, id), d->found.id))
+        return err_set(err, E_BUSY, "the disks have changed");
+    const char *partition =
+        arena_printf(d->call->arena, "%s%s%u", path,
+                     isdigit((unsigned char)path[strlen(path) - 1]) ? "p" : "", l.number);
+    if (!partition)
+        return err_set(err, E_NOMEM, "out of memory");
+    if ((rc = data_disk_record_bind(d, id, d->record.formats, err)) < 0 ||
+        (rc = volume_read_ext4(&disk.io, &l.partition, &fs, err)) < 0 ||
+        (rc = data_disk_layout_grow(&disk.io, &l, err)) < 0 ||
+        (rc = update_kernel(&disk, &l, err)) < 0 || (rc = modules_load(modules, err)) < 0 ||
+        (rc = data_disk_make_mount_point(d->mount_point, err)) < 0 ||
+        (rc = check_and_mount(d, partition, fs.has_errors, err)) < 0)
+        return rc;
+    const uint64_t blocks = partition_bytes(&disk.io, &l) / EXT4_TOOLS_BLOCK_BYTES;
+    if (blocks > fs.size_bytes / EXT4_TOOLS_BLOCK_BYTES && !data_disk_is_read_only(d) &&
+        disks_grow_ext4(d->mount_point, blocks, &why) < 0)
+        deserve_event(d, "DataDiskNotGrown", why.text);
+    return 0;
+}
+
+/* Running containers keep their own mounts of it. */
+static int unmount(struct data_disk *d, struct err *err)
+{
+    const int rc = disks_detach(d->mount_point);
+    if (rc < 0)
+        return err_set(err, -rc, "cannot unmount %s: %s", d->mount_point, err_text(rc));
+    deserve_event(d, "DataDiskUnmounted",
+                  arena_printf(d->call->arena, "unmounted, because %s",
+                               json_path_cstr(d->status, "message")));
+    return 0;
+}
+
+static int create_directory(struct data_disk *d, struct err *err)
+{
+    char id[DATA_DISK_ID_BYTES];
+    crypto_uuid(id);
+    return data_disk_dir_create(d->mount_point, d->call->appliance ? d->record.id : id, err);
+}
+
+int data_disk_take_step(struct data_disk *d, struct err *err)
+{
+    const char *path = d->disk ? d->disk->path : "";
+    int rc;
+    switch (d->step) {
+    case DATA_DISK_STEP_FORMAT:
+        rc = format(d, path, err);
+        return rc < 0 ? err_wrap(err, rc, "cannot format %s", path) : 0;
+    case DATA_DISK_STEP_MOUNT:
+        rc = mount_disk(d, err);
+        return rc < 0 ? err_wrap(err, rc, "%s", path) : 0;
+    case DATA_DISK_STEP_CREATE_DIRECTORY:
+        return create_directory(d, err);
+    case DATA_DISK_STEP_RECORD:
+        return data_disk_record_bind(d, d->record.id, d->record.formats, err);
+    case DATA_DISK_STEP_UNMOUNT:
+        return unmount(d, err);
+    case DATA_DISK_STEP_NONE:
+        break;
+    }
+    return 0;
+}

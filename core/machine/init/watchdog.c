@@ -1,0 +1,81 @@
+/* See watchdog.h. */
+#include "machine/init/watchdog.h"
+
+#include "kernel-glue/boot/boot_guard.h"
+#include "kernel-glue/boot/clock.h"
+#include "kernel-glue/boot/machine.h"
+
+enum { FEED_MS = 10000 };
+
+void watchdogs_feed(void *ctx)
+{
+    const struct watchdogs *w = ctx;
+    if (!boot_may_feed(w->boot, clock_monotonic_ns() / 1000000))
+        return;
+    machine_watchdog_feed(w->fd);
+    machine_watchdog_feed(w->trial_fd);
+    if (w->guarded)
+        boot_guard_feed();
+}
+
+static void feed_periodically(void *ctx)
+{
+    struct watchdogs *w = ctx;
+    watchdogs_feed(w);
+    loop_timer_set(w->loop, &w->timer, FEED_MS);
+}
+
+void watchdogs_init(struct watchdogs *w, struct loop *loop, const struct boot *boot)
+{
+    *w = (struct watchdogs){.loop = loop, .boot = boot, .fd = -1, .trial_fd = -1, .guarded = true};
+    loop_timer_init(&w->timer, feed_periodically, w);
+    feed_periodically(w);
+}
+
+static void stop_guard(struct watchdogs *w)
+{
+    if (w->guarded)
+        boot_guard_stop();
+    w->guarded = false;
+}
+
+static void disarm(int *fd)
+{
+    machine_watchdog_disarm(*fd);
+    *fd = -1;
+}
+
+void watchdogs_execute(struct watchdogs *w, const struct boot_action *a)
+{
+    const int timeout_s = (int)a->seconds;
+    switch (a->type) {
+    case BOOT_ACTION_STOP_GUARD:
+        stop_guard(w);
+        break;
+    case BOOT_ACTION_ARM_WATCHDOG:
+        if (w->fd < 0)
+            w->fd = machine_watchdog_open(a->hardware_only ? WATCHDOG_HARDWARE : WATCHDOG_FIRST,
+                                          timeout_s);
+        break;
+    case BOOT_ACTION_ARM_TRIAL_WATCHDOG:
+        w->trial_fd = machine_watchdog_open(WATCHDOG_SOFTWARE, timeout_s);
+        if (w->trial_fd < 0)
+            log_err("%s", a->text);
+        else
+            stop_guard(w);
+        break;
+    case BOOT_ACTION_DISARM_TRIAL_WATCHDOG:
+        disarm(&w->trial_fd);
+        break;
+    case BOOT_ACTION_EXTEND_WATCHDOGS:
+        machine_watchdog_extend(w->fd, timeout_s);
+        machine_watchdog_extend(w->trial_fd, timeout_s);
+        break;
+    case BOOT_ACTION_DISARM_WATCHDOGS:
+        disarm(&w->fd);
+        disarm(&w->trial_fd);
+        break;
+    default:
+        break;
+    }
+}

@@ -1,0 +1,23 @@
+/* PID 1: holds the watchdog devices and the boot guard, and feeds them while boot_may_feed. */
+#ifndef INIT_WATCHDOG_H
+#define INIT_WATCHDOG_H
+
+#include "machine/boot/boot.h"
+#include "lib/loop/loop.h"
+
+struct watchdogs {
+    struct loop *loop;
+    const struct boot *boot;
+    int fd, trial_fd; /* -1: not armed */
+    bool guarded;     /* by kernel-glue/boot/boot_guard.h */
+    struct loop_timer timer;
+};
+
+/* The guard is running already. */
+void watchdogs_init(struct watchdogs *w, struct loop *loop, const struct boot *boot);
+/* For waits outside the event loop. ctx is the struct watchdogs. */
+void watchdogs_feed(void *ctx);
+/* Executes an action that concerns the guard or a watchdog. */
+void watchdogs_execute(struct watchdogs *w, const struct boot_action *a);
+
+#endif

@@ -1,0 +1,70 @@
+/* What deleted.c shares with deleted_calls.c and deleted_annotation.c. */
+#ifndef NODE_VOLUMES_DELETED_INT_H
+#define NODE_VOLUMES_DELETED_INT_H
+
+#include "node/kubelet/context.h"
+#include "node/kubelet/volumes/deleted.h"
+
+struct deleted_volume {
+    struct list link; /* in deleted_disk.volumes, the oldest first */
+    int64_t since_ms, saved_ms;
+    int64_t deleted_ms; /* by the API's clock; it only orders those of the same age */
+    int64_t used[DISK_UNITS];
+    const char *purge_reason; /* NULL: it stays */
+    bool superseded;          /* its PersistentVolume has another directory */
+    bool listed;
+    char *record; /* its member of the annotation */
+    char path[];  /* without a suffix */
+};
+
+/* For DELETED_VOLUME_KEEP or DELETED_VOLUME_PURGE. */
+struct deleted_request {
+    struct list link;
+    enum deleted_volume_action action;
+    runtime_done_fn *done;
+    void *ctx;
+    char *record;
+    char path[];
+};
+
+struct deleted_disk {
+    struct list link;
+    struct deleted_volumes *owner;
+    struct list volumes, requests;
+    bool known; /* `volumes` is complete */
+    bool must_list;
+    int64_t retry_ms;   /* after a failure, only requests are served until then */
+    int64_t cleanup_ms; /* when interrupted purges may be tried again */
+    /* The call in progress: */
+    bool calling;
+    enum deleted_volume_action action;
+    struct deleted_request *request; /* or NULL */
+    struct deleted_volume *volume;   /* or NULL */
+    char directory[];
+};
+
+struct deleted_volumes {
+    struct node *node;
+    struct cache *volumes;
+    struct cache_listener *listener;
+    struct list disks;
+    struct list unpublished, publishing; /* requests that wait for the annotation */
+    struct client_call *call;
+};
+
+/* ---- deleted.c ---- */
+void deleted_request_end(struct deleted_request *r, int rc, const char *message);
+bool deleted_volume_is_expired(const struct deleted_volumes *d, const struct deleted_volume *v);
+
+/* ---- deleted_calls.c ---- */
+/* Begins the next call, unless one is in progress. */
+void deleted_disk_proceed(struct deleted_disk *disk);
+void deleted_volume_free(struct deleted_volume *v);
+/* Whether its PersistentVolume is back, and waits for the data. */
+bool deleted_volume_is_wanted(const struct deleted_volumes *d, const struct deleted_volume *v);
+
+/* ---- deleted_annotation.c ---- */
+/* Updates the annotation if it differs, and then ends the requests that wait for it. */
+void deleted_volumes_publish(struct deleted_volumes *d);
+
+#endif

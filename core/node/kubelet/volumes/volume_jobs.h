@@ -1,0 +1,28 @@
+/*
+ * The node's part of volume backups and restores (kube/volume/volume_backup.h). It runs one job at a
+ * time, backups last, and repeats one that failed after a growing pause.
+ *
+ *   backup    open the repository -> copy the volumes that share a pod (volume_copy.h)
+ *             -> back up each -> commit the snapshots -> report
+ *   restore   wait until no pod uses the volume -> restore into staging -> exchange -> report
+ *   check     open the volume's directory -> report whether it is missing
+ *
+ * It remembers nothing across a restart: a job without a reported success is simply run again.
+ */
+#ifndef NODE_VOLUMES_VOLUME_JOBS_H
+#define NODE_VOLUMES_VOLUME_JOBS_H
+
+#include "node/kubelet/types.h"
+
+struct volume_jobs;
+
+/* After n->disks, and freed before it. */
+int volume_jobs_new(struct node *n, struct volume_jobs **ret_jobs) MUST_CHECK;
+void volume_jobs_free(struct volume_jobs *all); /* accepts NULL */
+
+/* Whether a restore is writing to that PersistentVolume now. Accepts NULL. */
+bool volume_jobs_is_restoring(const struct volume_jobs *all, const char *volume);
+/* The same, but false once the restore is canceled and can no longer change what pods see. */
+bool volume_jobs_may_replace(struct volume_jobs *all, const char *volume);
+
+#endif

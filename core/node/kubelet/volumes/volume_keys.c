@@ -1,0 +1,275 @@
+/* See volume_keys.h. */
+#include "node/kubelet/volumes/volume_keys.h"
+
+#include "lib/base/backoff.h"
+#include "lib/base/limits.h"
+#include "lib/base/log.h"
+#include "node/kubelet/context.h"
+#include "node/kubelet/status/events.h"
+#include "node/kubelet/volumes/disks.h"
+#include "lib/port/data_disk.h"
+#include "kube/volume/storage.h"
+#include "kube/volume/volume_encryption.h"
+
+enum {
+    RETRY_MIN_MS = 2000,
+    RETRY_MAX_MS = 2 * 60 * 1000, /* each attempt on a locked disk runs PBKDF2 */
+    REFRESH_MS = 10 * 60 * 1000,
+    MISSED_PAUSE_MS = 5000,
+    CALL_TIMEOUT_MS = 10 * 1000,
+};
+
+struct volume_keys {
+    struct node *node;
+    struct cache_listener *volumes_listener, *node_listener;
+    struct loop_timer timer;
+    struct backoff backoff;
+    bool running, again, awaited;
+    bool in_use, known; /* the latter: `problems` is */
+    int64_t ended_ms;
+    char *problems; /* the annotation's value; NULL: there are none */
+    struct client_call *call;
+};
+
+struct volume_walk {
+    struct node *node;
+    struct arena *arena;
+    struct json *wanted;
+    const struct json *problems;
+};
+
+enum runtime_encryption volume_keys_encryption(const struct node *n, const struct json *volume)
+{
+    if (storage_is_encrypted(volume))
+        return RUNTIME_ENCRYPT_REQUIRED;
+    return json_path_bool(n->o.settings, "storage.encrypt", false) ? RUNTIME_ENCRYPT_IF_NEW : 0;
+}
+
+/* The directory of volumes in which this one needs a key; empty if it needs none. */
+static struct str directory_of(const struct node *n, const struct json *volume)
+{
+    const char *path = json_path_cstr(volume, "spec.local.path"), *slash = strrchr(path, '/');
+    return slash && volume_keys_encryption(n, volume) ? str_make(path, (size_t)(slash - path))
+                                                      : STR("");
+}
+
+/* ---- reports ---- */
+
+static void patched(void *ctx, const struct client_reply *r)
+{
+    ((struct volume_keys *)ctx)->call = NULL;
+    if (r->rc < 0 && r->status && r->rc != -E_NOT_FOUND)
+        log_warn("cannot report the locked volumes on the Node: %s", r->message);
+}
+
+void volume_keys_sync(struct volume_keys *k)
+{
+    const struct node *n = k->node;
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const struct json *node = k->call || !k->known || node_is_offline(n)
+                                  ? NULL
+                                  : object_read(cache_get(n->self, "", n->o.node_name), &a);
+    if (!node || str_is(storage_annotation(node, STORAGE_ENCRYPTION_PROBLEMS),
+                        k->problems ? k->problems : ""))
+        return;
+    struct json *patch = json_new(&a, JSON_OBJECT);
+    json_set(&a, json_object_at(&a, json_object_at(&a, patch, "metadata"), "annotations"),
+             STORAGE_ENCRYPTION_PROBLEMS,
+             k->problems ? json_new_cstr(&a, k->problems) : json_new(&a, JSON_NULL));
+    const struct client_request request = {
+        .method = "PATCH",
+        .path = client_path(&a, NULL, "v1", NULL, "nodes", n->o.node_name, NULL),
+        .content_type = "application/merge-patch+json",
+        .body = str_of(node_json_text(&a, patch)),
+        .timeout_ms = CALL_TIMEOUT_MS};
+    if (a.failed || client_do(n->client, &request, patched, k, &k->call) < 0)
+        log_warn("cannot report the locked volumes on the Node: the request could not be sent");
+}
+
+static bool warn_claim(void *ctx, struct object *o)
+{
+    const struct volume_walk *w = ctx;
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const struct json *volume = object_read(o, &a), *ref = json_path(volume, "spec.claimRef");
+    const struct json *problem = json_get_str(w->problems, directory_of(w->node, volume));
+    const bool is_new = !storage_annotation(volume, STORAGE_LOCAL_MADE).n;
+    const struct object claim = {.namespace = json_path_cstr(ref, "namespace"),
+                                 .name = json_path_cstr(ref, "name"),
+                                 .uid = json_path_cstr(ref, "uid")};
+    if (!problem || !claim.name[0] || !(is_new || storage_is_encrypted(volume)))
+        return true;
+    const char *message = arena_printf(&a, "%s on node %s: %s", problem->key.p,
+                                       w->node->o.node_name, json_path_cstr(problem, "message"));
+    if (message)
+        events_warn(w->node, "PersistentVolumeClaim", &claim, "VolumeEncryptionFailed", message);
+    return true;
+}
+
+static void take_problems(struct volume_keys *k, struct arena *a, const struct json *problems)
+{
+    const char *text = json_count(problems) ? node_json_text(a, problems) : NULL;
+    if (text && !cstr_eq(text, k->problems ? k->problems : ""))
+        for (const struct json *p = json_first(problems); p; p = p->next)
+            log_warn("the key of the volumes in %s: %s", p->key.p, json_path_cstr(p, "message"));
+    node_text_set(&k->problems, a->failed ? NULL : text);
+    k->known = !text || k->problems;
+    if (text)
+        cache_each(disks_volumes(k->node->disks), warn_claim,
+                   &(struct volume_walk){.node = k->node, .problems = problems});
+    volume_keys_sync(k);
+}
+
+/* ---- the operation ---- */
+
+static void take_result(struct volume_keys *k, const struct operation_result *r)
+{
+    struct node *n = k->node;
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    if (r->rc == 0) {
+        k->in_use = json_path_bool(r->body, "inUse", false);
+        take_problems(k, &a, json_get(r->body, "problems"));
+    } else if (k->in_use && r->rc != -E_BUSY && r->rc != -E_UNAVAILABLE) {
+        struct json *problems = json_new(&a, JSON_OBJECT);
+        json_set_cstr(&a, json_object_at(&a, problems, n->o.volumes_dir), "message", r->message);
+        take_problems(k, &a, problems);
+    }
+    for (const struct json *d = json_first(json_get(r->body, "updated")); d; d = d->next)
+        events_node(n, "Normal", "VolumeKeyStored",
+                    "the key of the volumes in %s is stored for this node and its passphrase",
+                    json_cstr(d));
+}
+
+static void operated(void *ctx, const struct operation_result *r)
+{
+    struct volume_keys *k = ctx;
+    struct loop *loop = k->node->loop;
+    const bool was_awaited = k->awaited;
+    take_result(k, r);
+    k->running = false;
+    k->awaited = k->again;
+    k->ended_ms = loop_now_ms(loop);
+    if (k->again || json_path_bool(r->body, "onTrial", false))
+        loop_timer_set(loop, &k->timer, k->again ? 0 : RETRY_MIN_MS);
+    else if (r->rc < 0 || k->problems)
+        loop_timer_set(loop, &k->timer, backoff_next(&k->backoff, RETRY_MIN_MS, RETRY_MAX_MS));
+    else if (k->in_use)
+        loop_timer_set(loop, &k->timer, REFRESH_MS);
+    if (was_awaited)
+        node_pods_wake(k->node);
+}
+
+static bool add_wanted(void *ctx, struct object *o)
+{
+    const struct volume_walk *w = ctx;
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const struct str directory = directory_of(w->node, object_read(o, &a));
+    if (directory.n && !json_get_str(w->wanted, directory))
+        json_set_key(w->arena, w->wanted, arena_str(w->arena, directory),
+                     json_new(w->arena, JSON_OBJECT));
+    return true;
+}
+
+static void operate(void *ctx)
+{
+    struct volume_keys *k = ctx;
+    const struct machine_operations *o = &k->node->o.operations;
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    struct json *arguments = json_new(&a, JSON_OBJECT);
+    struct volume_walk walk = {k->node, &a, json_object_at(&a, arguments, "wanted"), NULL};
+    cache_each(disks_volumes(k->node->disks), add_wanted, &walk);
+    k->in_use |= json_count(walk.wanted) > 0;
+    k->running = true;
+    k->again = false;
+    const int rc = a.failed
+                       ? -E_NOMEM
+                       : o->request(o->self, OPERATION_VOLUME_KEYS, arguments, -1, operated, k);
+    if (rc < 0)
+        operated(k, &(struct operation_result){.rc = rc, .message = err_text(rc), .fd = -1});
+}
+
+static void operate_now(struct volume_keys *k)
+{
+    if (!k->node->o.operations.request || !k->node->o.volumes_dir[0])
+        return;
+    backoff_reset(&k->backoff);
+    k->again = k->awaited = true;
+    if (!k->running)
+        loop_timer_set(k->node->loop, &k->timer, 0);
+}
+
+bool volume_keys_are_awaited(const struct volume_keys *k)
+{
+    return k->awaited;
+}
+
+void volume_keys_missed(struct volume_keys *k)
+{
+    if (!k->problems && !k->running && loop_now_ms(k->node->loop) - k->ended_ms >= MISSED_PAUSE_MS)
+        operate_now(k);
+}
+
+/* ---- what changes ---- */
+
+static bool needs_key(const struct volume_keys *k, const struct object *o)
+{
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    return o && directory_of(k->node, object_read(o, &a)).n;
+}
+
+static void volume_changed(void *ctx, struct object *old, struct object *new)
+{
+    struct volume_keys *k = ctx;
+    if (new ? needs_key(k, new) && !needs_key(k, old) : k->problems != NULL)
+        operate_now(k);
+}
+
+static void node_changed(void *ctx, struct object *old, struct object *new)
+{
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    if (new && !str_eq(storage_annotation(object_read(old, &a), DATA_DISKS_ANNOTATION),
+                       storage_annotation(object_read(new, &a), DATA_DISKS_ANNOTATION)))
+        operate_now(ctx);
+}
+
+int volume_keys_new(struct node *n, struct volume_keys **ret_keys)
+{
+    static const struct cache_handlers volumes = {.changed = volume_changed},
+                                       self = {.changed = node_changed};
+    struct volume_keys *k = mem_zalloc(sizeof *k);
+    if (!k)
+        return -E_NOMEM;
+    k->node = n;
+    loop_timer_init(&k->timer, operate, k);
+    int rc = cache_listen(disks_volumes(n->disks), &volumes, k, &k->volumes_listener);
+    if (rc < 0 || (rc = cache_listen(n->self, &self, k, &k->node_listener)) < 0) {
+        volume_keys_free(k);
+        return rc;
+    }
+    operate_now(k);
+    *ret_keys = k;
+    return 0;
+}
+
+void volume_keys_free(struct volume_keys *k)
+{
+    if (!k)
+        return;
+    if (k->running)
+        k->node->o.operations.cancel(k->node->o.operations.self, k);
+    if (k->call)
+        client_cancel(k->node->client, k->call);
+    if (k->volumes_listener)
+        cache_unlisten(k->volumes_listener);
+    if (k->node_listener)
+        cache_unlisten(k->node_listener);
+    loop_timer_cancel(k->node->loop, &k->timer);
+    mem_free(k->problems);
+    mem_free(k);
+}

@@ -1,0 +1,470 @@
+/* See volume_space.h. */
+#include "node/kubelet/volumes/volume_space.h"
+
+#include "lib/base/field.h"
+#include "lib/base/limits.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
+#include "kube/health/node.h"
+#include "kube/health/pressure.h"
+#include "node/kubelet/admit.h"
+#include "node/kubelet/context.h"
+#include "node/kubelet/resources/allocation.h"
+#include "node/kubelet/status/events.h"
+#include "node/kubelet/status/register.h"
+#include "node/kubelet/volumes/deleted.h"
+#include "kube/volume/data_disks.h"
+#include "kube/volume/storage.h"
+#include "kube/volume/volume_capacity.h"
+
+enum { MIB = 1 << 20, HOST_SHARE_OF_MARGIN = 4, CALL_TIMEOUT_MS = 10 * 1000, MESSAGE_BYTES = 512 };
+enum { SLOW_PAUSE_MS = 30 * 1000, PAUSE_PER_SLOW_MS = 300 };
+/* A published capacity lies up to two steps below the measured one, so that it seldom changes. */
+enum { STEPS_IN_UNGRANTED = 32, MAX_STEP_BYTES = 1 << 30 };
+/* What volumes may write between two measurements: this share of the disk, but no less. */
+enum { HEADROOM_SHARE = 10 };
+#define MIN_HEADROOM_BYTES (INT64_C(8) << 30)
+
+struct disk {
+    struct volume_space *owner;
+    char id[DATA_DISK_ID_BYTES]; /* empty: the system disk */
+    bool busy, outdated, responded, failed;
+    bool measured, grants_unknown;
+    bool invalid;    /* the measurement in progress */
+    char *directory; /* of the last measurement */
+    int64_t deleted_bytes;
+    int64_t began_ms, due_ms;
+    struct disk_space space;
+};
+
+struct volume_space {
+    struct node *node;
+    struct cache *volumes;
+    struct cache_listener *volumes_listener, *self_listener;
+    struct loop_task task;
+    struct client_call *call;
+    struct machine_usage usage;
+    bool connected;
+    struct disk system;
+    struct map data_disks; /* ID -> struct disk */
+    char host_paths_full[MESSAGE_BYTES];
+};
+
+static int64_t clamp(int64_t value, int64_t min, int64_t max)
+{
+    return value < min ? min : value > max ? max : value;
+}
+
+static int64_t margin_bytes(const struct volume_space *s)
+{
+    return clamp(s->usage.disk_bytes / 100 * VOLUME_SPACE_MARGIN_PERCENT, 0,
+                 VOLUME_SPACE_MARGIN_MAX_BYTES);
+}
+
+/* What neither volumes nor hostPaths may take of the system disk. */
+static int64_t keep(const struct volume_space *s, enum disk_unit unit)
+{
+    const struct json *pods = json_get(s->node->o.settings, "pods");
+    const enum pressure_signal signal = unit == DISK_BYTES ? PRESSURE_DISK : PRESSURE_INODES;
+    const int64_t size = s->usage.disk_bytes, all = unit == DISK_BYTES ? size : s->usage.inodes;
+    const int64_t more =
+        clamp(json_path_i64(pods, "system_reserved.ephemeral_storage", 0), 0, size) +
+        margin_bytes(s);
+    struct pressure p;
+    pressure_init(&p, json_get(pods, "eviction"));
+    const int64_t hard = clamp(pressure_threshold(p.hard[signal], all), 0, all);
+    return clamp(pressure_threshold(p.soft[signal], all), hard, all) +
+           (size ? (int64_t)((__int128)more * all / size) : 0);
+}
+
+static const struct json *own_node(const struct volume_space *s, struct arena *a)
+{
+    return object_json(cache_get(s->node->self, "", s->node->o.node_name), a);
+}
+
+/* ---- capacities ---- */
+
+static int64_t requested_bytes(const struct node *n)
+{
+    struct map_iter it;
+    void *pod;
+    int64_t sum = 0;
+    for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &pod);)
+        if (admit_counts(pod))
+            sum += clamp(allocation_requests(pod)->storage_bytes, 0, n->o.storage_bytes);
+    return sum;
+}
+
+/* Space that has become free since the last measurement may be that of a volume. */
+static int64_t capacity_of(const struct volume_space *s, const struct disk *d)
+{
+    const int64_t now = s->usage.disk_available_bytes;
+    if (d->id[0])
+        return d->space.available_bytes + d->space.filled_bytes + d->deleted_bytes;
+    const int64_t ours = !d->measured
+                             ? now
+                             : clamp(d->space.available_bytes, 0, d->space.slow ? now : INT64_MAX) +
+                                   d->space.filled_bytes + d->deleted_bytes;
+    return ours - keep(s, DISK_BYTES) - requested_bytes(s->node);
+}
+
+static void put_capacity(const struct disk *d, struct arena *a, const struct json *published,
+                         struct json *capacities)
+{
+    const struct str key = storage_capacity_key(str_of(d->id));
+    const int64_t before = json_i64(json_get_str(published, key), -1);
+    const int64_t now = clamp(capacity_of(d->owner, d), 0, INT64_MAX);
+    const int64_t step =
+        clamp((now - d->space.granted_bytes) / STEPS_IN_UNGRANTED, MIB, MAX_STEP_BYTES);
+    const bool holds = before >= 0 && (!d->measured || (before <= now && now - before <= 2 * step));
+    json_set_key(a, capacities, key,
+                 json_new_i64(a, holds ? before : clamp(now - step, 0, now) / MIB * MIB));
+}
+
+static struct json *capacities(const struct volume_space *s, struct arena *a,
+                               const struct json *node)
+{
+    const struct json *published = storage_capacities_of_node(a, node);
+    struct json *all = json_new(a, JSON_OBJECT);
+    json_set_cstr(a, all, STORAGE_CAPACITY_RUNTIME,
+                  arena_printf(a, "keelson://%s", s->node->o.version));
+    put_capacity(&s->system, a, published, all);
+    for (const struct json *entry = json_first(storage_disks_of_node(a, node)); entry;
+         entry = entry->next) {
+        const struct disk *d =
+            map_get(&s->data_disks, data_disk_id_of_directory(json_path_str(entry, "path")));
+        if (d)
+            put_capacity(d, a, published, all);
+    }
+    return all;
+}
+
+static bool is_enabled(const struct volume_space *s)
+{
+    return s->node->o.volumes_dir[0] && s->usage.disk_bytes;
+}
+
+void volume_space_annotate(const struct volume_space *s, struct arena *a, struct json *node)
+{
+    if (is_enabled(s))
+        json_set_cstr(a, json_object_at(a, json_object_at(a, node, "metadata"), "annotations"),
+                      STORAGE_CAPACITY_ANNOTATION,
+                      node_json_text(a, capacities(s, a, own_node(s, a))));
+}
+
+static void patched(void *ctx, const struct client_reply *r)
+{
+    struct volume_space *s = ctx;
+    s->call = NULL;
+    if (r->rc < 0 && r->status && r->rc != -E_NOT_FOUND)
+        log_warn("cannot publish the capacity for volumes on the Node: %s", r->message);
+}
+
+/* What fails is repeated at the next tick. */
+static void publish(struct volume_space *s)
+{
+    const struct node *n = s->node;
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const struct json *node = s->call || node_is_offline(n) ? NULL : own_node(s, &a);
+    struct json *patch = json_new(&a, JSON_OBJECT);
+    if (!node)
+        return;
+    volume_space_annotate(s, &a, patch);
+    if (str_eq(storage_annotation(patch, STORAGE_CAPACITY_ANNOTATION),
+               storage_annotation(node, STORAGE_CAPACITY_ANNOTATION)))
+        return;
+    const struct client_request request = {
+        .method = "PATCH",
+        .path = client_path(&a, NULL, "v1", NULL, "nodes", n->o.node_name, NULL),
+        .content_type = "application/merge-patch+json",
+        .body = str_of(node_json_text(&a, patch)),
+        .timeout_ms = CALL_TIMEOUT_MS};
+    if (a.failed || client_do(n->client, &request, patched, s, &s->call) < 0)
+        log_warn("cannot publish the capacity for volumes: the request could not be sent");
+}
+
+/* ---- measuring ---- */
+
+/* hostPaths with less room than this count as full. */
+static int64_t low_host_room_bytes(const struct volume_space *s)
+{
+    return margin_bytes(s) / HOST_SHARE_OF_MARGIN / (s->host_paths_full[0] ? 2 : 4);
+}
+
+/* Deleted volumes give way to what is granted, but on a large disk only as it is being filled: a
+ * claim that is created again must not erase its predecessor while it is still empty. */
+static void reclaim_for_grants(struct disk *d)
+{
+    const struct volume_space *s = d->owner;
+    const struct disk_space *space = &d->space;
+    const int64_t promised =
+        space->granted_bytes - space->filled_bytes + (d->id[0] ? 0 : requested_bytes(s->node));
+    const int64_t room = space->available_bytes - (d->id[0] ? 0 : keep(s, DISK_BYTES));
+    const int64_t size = space->available_bytes + space->filled_bytes + d->deleted_bytes;
+    const int64_t headroom = clamp(size / HEADROOM_SHARE, MIN_HEADROOM_BYTES, INT64_MAX);
+    int64_t lacking = clamp(promised, 0, headroom) - room;
+    if (d->deleted_bytes && promised > room)
+        d->due_ms = clamp(d->due_ms, 0, loop_now_ms(s->node->loop) + SLOW_PAUSE_MS);
+    if (space->host[DISK_BYTES] >= 0 && lacking <= 0)
+        lacking = low_host_room_bytes(s) - space->host_room_bytes;
+    if (d->deleted_bytes && lacking > 0)
+        deleted_volumes_reclaim(s->node->deleted_volumes, d->directory, DISK_BYTES, lacking);
+}
+
+static void check_host_paths(struct volume_space *s)
+{
+    const struct disk_space *space = &s->system.space;
+    const bool was_full = s->host_paths_full[0];
+    const bool full =
+        space->host[DISK_BYTES] >= 0 && space->host_room_bytes < low_host_room_bytes(s);
+    if (full == was_full)
+        return;
+    s->host_paths_full[0] = 0;
+    if (full) {
+        str_shorten_format(
+            s->host_paths_full, sizeof s->host_paths_full,
+            "hostPaths hold %lldMi in %lld files and have reached their quota; the rest of the "
+            "disk is in use, granted to local volumes (%lldMi) or kept free for the node (%lldMi). "
+            "Find files to remove with `keelson disk usage %s`",
+            (long long)space->host[DISK_BYTES] / MIB, (long long)space->host[DISK_INODES],
+            (long long)space->granted_bytes / MIB, (long long)keep(s, DISK_BYTES) / MIB,
+            s->node->o.node_name);
+        events_node(s->node, "Warning", HEALTH_HOST_PATHS_FULL, "%s", s->host_paths_full);
+    }
+    registration_refresh(s->node->registration);
+}
+
+/* False: they were being moved or purged, and another measurement follows. */
+static bool agrees_with_deleted_volumes(const struct disk *d, const struct disk_space *space)
+{
+    struct deleted_volumes *deleted = d->owner->node->deleted_volumes;
+    if (d->invalid || deleted_volumes_busy(deleted, d->directory))
+        return false;
+    deleted_volumes_observe(deleted, d->directory, space);
+    return !deleted_volumes_busy(deleted, d->directory);
+}
+
+static void measured(void *ctx, const struct runtime_result *r, const struct disk_space *space)
+{
+    struct disk *d = ctx;
+    struct volume_space *s = d->owner;
+    const int64_t now_ms = loop_now_ms(s->node->loop);
+    d->busy = false;
+    d->responded = true;
+    if (d->outdated)
+        loop_defer(s->node->loop, &s->task);
+    if (!space || space->slow)
+        d->due_ms = now_ms + clamp((now_ms - d->began_ms) * PAUSE_PER_SLOW_MS, SLOW_PAUSE_MS,
+                                   space ? INT32_MAX : SLOW_PAUSE_MS);
+    if (!space && !d->failed && r->rc != -E_UNAVAILABLE)
+        log_warn("cannot measure the space for volumes: %s", r->message);
+    d->failed = !space;
+    if (!space || !agrees_with_deleted_volumes(d, space))
+        return;
+    d->space = *space;
+    d->deleted_bytes = deleted_volumes_bytes(s->node->deleted_volumes, d->directory);
+    d->measured = !d->grants_unknown;
+    if (d->measured && !d->outdated)
+        reclaim_for_grants(d);
+    if (d == &s->system)
+        check_host_paths(s);
+    publish(s);
+}
+
+struct grants {
+    const char *directory;
+    struct buf fields;
+};
+
+static bool add_grant(void *ctx, struct object *o)
+{
+    struct grants *g = ctx;
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const struct json *volume = object_json(o, &a);
+    const char *path = json_path_cstr(volume, "spec.local.path"), *name = strrchr(path, '/');
+    g->fields.failed |= !volume;
+    if (name && str_is(str_make(path, (size_t)(name - path)), g->directory) &&
+        !deleted_volumes_takes(volume)) {
+        field_put_cstr(&g->fields, DISK_GRANT_NAME, name + 1);
+        field_put_u64(&g->fields, DISK_GRANT_BYTES, (uint64_t)storage_volume_size(volume));
+    }
+    return true;
+}
+
+static void measure(struct disk *d, const char *directory)
+{
+    struct volume_space *s = d->owner;
+    const struct runtime *rt = s->node->runtime;
+    const int64_t now_ms = loop_now_ms(s->node->loop);
+    struct grants g = {.directory = directory};
+    if (d->busy || (!d->outdated && now_ms < d->due_ms))
+        return;
+    node_text_set(&d->directory, directory);
+    if (!d->directory)
+        return;
+    buf_init(&g.fields, LIMIT_BODY_BYTES);
+    cache_each(s->volumes, add_grant, &g);
+    d->grants_unknown = !cache_synced(s->volumes) || g.fields.failed;
+    d->busy = true;
+    d->outdated = d->invalid = false;
+    d->began_ms = d->due_ms = now_ms;
+    const struct disk_space_request request = {.directory = directory,
+                                               .grants = buf_str(&g.fields),
+                                               .grants_unknown = d->grants_unknown,
+                                               .keep = {keep(s, DISK_BYTES), keep(s, DISK_INODES)},
+                                               .min_host_bytes =
+                                                   margin_bytes(s) / HOST_SHARE_OF_MARGIN};
+    rt->ops->disk_space(rt->self, &request, measured, d);
+    buf_done(&g.fields);
+}
+
+static struct disk *data_disk(struct volume_space *s, struct str id)
+{
+    struct disk *d = map_get(&s->data_disks, id);
+    if (d || !id.n)
+        return d;
+    d = mem_zalloc(sizeof *d);
+    if (!d || !str_copy(d->id, sizeof d->id, id) || map_set(&s->data_disks, id, d, NULL) < 0) {
+        mem_free(d);
+        return NULL;
+    }
+    d->owner = s;
+    return d;
+}
+
+static void measure_all(void *ctx)
+{
+    struct volume_space *s = ctx;
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    if (!is_enabled(s) || !s->connected)
+        return;
+    measure(&s->system, s->node->o.volumes_dir);
+    for (const struct json *entry = json_first(storage_disks_of_node(&a, own_node(s, &a))); entry;
+         entry = entry->next) {
+        struct disk *d = data_disk(s, data_disk_id_of_directory(json_path_str(entry, "path")));
+        if (d)
+            measure(d, json_path_cstr(entry, "path"));
+    }
+}
+
+static void outdate(void *ctx)
+{
+    struct volume_space *s = ctx;
+    struct map_iter it;
+    void *value;
+    s->system.outdated = true;
+    for (map_iter_init(&s->data_disks, &it); map_iter_next(&s->data_disks, &it, NULL, &value);)
+        ((struct disk *)value)->outdated = true;
+    loop_defer(s->node->loop, &s->task);
+}
+
+void volume_space_invalidate(struct volume_space *s)
+{
+    struct map_iter it;
+    void *value;
+    s->system.invalid = true;
+    for (map_iter_init(&s->data_disks, &it); map_iter_next(&s->data_disks, &it, NULL, &value);)
+        ((struct disk *)value)->invalid = true;
+    outdate(s);
+}
+
+bool volume_space_reclaim(struct volume_space *s, enum disk_unit unit, int64_t amount)
+{
+    return (s->system.busy && !s->system.responded) ||
+           deleted_volumes_reclaim(s->node->deleted_volumes, s->node->o.volumes_dir, unit, amount);
+}
+
+void volume_space_refresh(struct volume_space *s)
+{
+    s->connected = true;
+    outdate(s);
+    measure_all(s);
+}
+
+void volume_space_sync(struct volume_space *s, const struct machine_usage *u)
+{
+    s->usage = *u;
+    measure_all(s);
+    if (is_enabled(s) && s->system.space.slow)
+        publish(s);
+}
+
+static void volume_changed(void *ctx, struct object *old, struct object *new)
+{
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    if (!old || !new || (old->deleting && !new->deleting) ||
+        storage_volume_size(object_json(old, &a)) != storage_volume_size(object_json(new, &a)))
+        outdate(ctx);
+}
+
+static void node_changed(void *ctx, struct object *old, struct object *new)
+{
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    if (new && (!old || !str_eq(storage_annotation(object_json(old, &a), DATA_DISKS_ANNOTATION),
+                                storage_annotation(object_json(new, &a), DATA_DISKS_ANNOTATION))))
+        outdate(ctx);
+}
+
+/* ---- life ---- */
+
+int64_t volume_space_keep(const struct volume_space *s, enum disk_unit unit)
+{
+    return keep(s, unit);
+}
+
+const struct disk_space *volume_space_system(const struct volume_space *s)
+{
+    return &s->system.space;
+}
+
+const char *volume_space_host_paths_full(const struct volume_space *s)
+{
+    return s->host_paths_full[0] ? s->host_paths_full : NULL;
+}
+
+int volume_space_new(struct node *n, struct cache *volumes, struct volume_space **ret_space)
+{
+    static const struct cache_handlers of_volumes = {volume_changed, outdate};
+    static const struct cache_handlers of_node = {.changed = node_changed};
+    struct volume_space *s = mem_zalloc(sizeof *s);
+    if (!s)
+        return -E_NOMEM;
+    s->node = n;
+    s->volumes = volumes;
+    s->system = (struct disk){.owner = s, .space.host = {-1, -1}};
+    loop_task_init(&s->task, measure_all, s);
+    int rc = cache_listen(volumes, &of_volumes, s, &s->volumes_listener);
+    if (rc == 0)
+        rc = cache_listen(n->self, &of_node, s, &s->self_listener);
+    if (rc < 0) {
+        volume_space_free(s);
+        return rc;
+    }
+    *ret_space = s;
+    return 0;
+}
+
+static void disk_free(void *disk)
+{
+    mem_free(((struct disk *)disk)->directory);
+    mem_free(disk);
+}
+
+void volume_space_free(struct volume_space *s)
+{
+    if (!s)
+        return;
+    if (s->call)
+        client_cancel(s->node->client, s->call);
+    cache_unlisten(s->volumes_listener);
+    cache_unlisten(s->self_listener);
+    loop_task_cancel(&s->task);
+    map_done(&s->data_disks, disk_free);
+    mem_free(s->system.directory);
+    mem_free(s);
+}

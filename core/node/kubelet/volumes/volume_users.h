@@ -1,0 +1,17 @@
+/* Which pods of this node use a local volume. */
+#ifndef NODE_VOLUMES_VOLUME_USERS_H
+#define NODE_VOLUMES_VOLUME_USERS_H
+
+#include "node/kubelet/types.h"
+
+struct volume_use {
+    struct str path;             /* the volume's, or one in it */
+    struct str namespace, claim; /* may be empty */
+};
+
+/* Refers to the PersistentVolume's text. */
+struct volume_use volume_use_of(const struct json *volume);
+/* The pod has not terminated, and has mounted the path through a claim, or will mount the claim. */
+bool volume_is_used_by(const struct volume_use *use, const struct pod *p);
+
+#endif

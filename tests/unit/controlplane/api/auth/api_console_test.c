@@ -1,0 +1,193 @@
+/* Login codes and sessions of the web console: when they end, and how many there can be. */
+#include "../api_fixture.h"
+
+#include "controlplane/api/auth/console_login.h"
+#include "controlplane/api/auth/console_record.h"
+#include "controlplane/api/auth/signed_code.h"
+#include "controlplane/api/server.h"
+#include "controlplane/keys/pki.h"
+
+#define ACCOUNT "/api/v1/namespaces/default/serviceaccounts/default"
+#define NEW_CA  "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"
+
+enum { NOW_S = 1800000000, HOUR_S = 3600 };
+
+static struct api_peer certificate(const char *user)
+{
+    return (struct api_peer){
+        .has_cert = true, .cert_user = user, .cert_not_after_s = NOW_S + 100 * HOUR_S};
+}
+
+static struct answer *call(struct fixture *f, struct api_peer peer, const char *method,
+                           const char *path)
+{
+    return ask_with(f, &peer, method, path, NULL, NULL, NULL);
+}
+
+static struct api_peer bearer(struct fixture *f, const struct answer *a, const char *field)
+{
+    expect(a, 201);
+    return (struct api_peer){.authorization = arena_printf(&f->arena, "Bearer %s", at(a, field))};
+}
+
+static struct api_peer code(struct fixture *f, struct api_peer user)
+{
+    return bearer(f, call(f, user, "POST", CONSOLE_CODE_PATH), "code");
+}
+
+static struct api_peer login(struct fixture *f, struct api_peer user)
+{
+    return bearer(f, call(f, code(f, user), "POST", CONSOLE_SESSION_PATH), "token");
+}
+
+static struct api_peer account(struct fixture *f)
+{
+    return bearer(f, ask(f, "POST", ACCOUNT "/token", "{\"spec\":{\"expirationSeconds\":3600}}"),
+                  "status.token");
+}
+
+static int status_after(struct fixture *f, struct api_peer session, int seconds)
+{
+    fixture_freeze(NOW_S + seconds);
+    return call(f, session, "GET", "/api")->status;
+}
+
+static uint64_t stored(struct fixture *f)
+{
+    struct store_snapshot *snapshot;
+    assert_int_equal(store_snapshot_take(f->node.store, &snapshot), 0);
+    const uint64_t count = store_snapshot_count(snapshot, STR("!console/"), STR("!console0"));
+    store_snapshot_release(snapshot);
+    return count;
+}
+
+static void codes_and_sessions_expire_and_are_deleted(void **state)
+{
+    struct fixture *f = *state;
+    const struct api_peer unused = code(f, certificate("jane")),
+                          session = login(f, certificate("jane"));
+    fixture_freeze(NOW_S + 300);
+    expect(call(f, unused, "POST", CONSOLE_SESSION_PATH), 401);
+    fixture_pass(f, 61000);
+    assert_int_equal(stored(f), 1);
+    assert_int_equal(status_after(f, session, -24 * HOUR_S), 401); /* the clock was ahead */
+    assert_int_equal(status_after(f, session, 8 * HOUR_S - 1), 200);
+    assert_int_equal(status_after(f, session, 8 * HOUR_S), 401);
+    fixture_pass(f, 61000);
+    assert_int_equal(stored(f), 0);
+}
+
+static void a_session_does_not_outlive_its_credential(void **state)
+{
+    struct fixture *f = *state;
+    struct api_peer jane = certificate("jane");
+    jane.cert_not_after_s = NOW_S + HOUR_S;
+    const struct api_peer sessions[] = {login(f, jane), login(f, account(f))};
+    for (size_t i = 0; i < 2; i++) {
+        assert_int_equal(status_after(f, sessions[i], HOUR_S - 1), 200);
+        assert_int_equal(status_after(f, sessions[i], HOUR_S), 401);
+    }
+}
+
+static void a_session_ends_with_its_service_account(void **state)
+{
+    struct fixture *f = *state;
+    const struct api_peer session = login(f, account(f)), unused = code(f, account(f));
+    assert_int_equal(status_after(f, session, 0), 200);
+    expect(ask(f, "DELETE", ACCOUNT, NULL), 200);
+    assert_int_equal(status_after(f, session, 0), 401);
+    expect(call(f, unused, "POST", CONSOLE_SESSION_PATH), 401);
+}
+
+static void a_session_survives_a_new_ca_but_not_a_revoked_one(void **state)
+{
+    struct fixture *f = *state;
+    const struct api_peer session = login(f, certificate("jane"));
+    const char *both = arena_printf(&f->arena, NEW_CA "%s", f->api->ca_pem);
+    assert_int_equal(api_set_trust(f->api, str_of(both)), 0);
+    assert_int_equal(status_after(f, session, 0), 200);
+    assert_int_equal(api_set_trust(f->api, STR(NEW_CA)), 0);
+    assert_int_equal(status_after(f, session, 0), 401);
+}
+
+static void records_are_bounded_and_the_largest_holder_gives_way(void **state)
+{
+    struct fixture *f = *state;
+    const struct api_peer joe = login(f, certificate("joe")), first = login(f, certificate("jane"));
+    for (int i = 0; i < CONSOLE_RECORDS_PER_POOL; i++)
+        login(f, certificate("jane"));
+    assert_int_equal(stored(f), CONSOLE_RECORDS_PER_POOL / 16 * 15);
+    assert_int_equal(status_after(f, first, 0), 401);
+    for (int i = 2; i < CONSOLE_RECORDS_PER_POOL; i++)
+        code(f, certificate(arena_printf(&f->arena, "user%d", i)));
+    assert_int_equal(stored(f), CONSOLE_RECORDS_PER_POOL);
+    struct api_peer admin = certificate("admin");
+    admin.cert_groups = (const char *const[]){"system:masters", NULL};
+    code(f, admin);
+    expect(call(f, certificate("late"), "POST", CONSOLE_CODE_PATH), 429);
+    assert_int_equal(status_after(f, joe, 0), 200);
+    assert_int_equal(status_after(f, login(f, account(f)), 0), 200); /* the other pool */
+}
+
+static struct api_peer signed_by(struct fixture *f, const struct pki_ca *ca, int64_t now_s)
+{
+    CLEANUP_BUF struct buf text;
+    buf_init(&text, 4096);
+    assert_int_equal(signed_code_make(ca->key, now_s, &text), 0);
+    return (struct api_peer){.authorization =
+                                 arena_printf(&f->arena, "Bearer %s", buf_cstr(&text))};
+}
+
+static void a_signed_code_needs_the_cas_key_and_works_once(void **state)
+{
+    struct fixture *f = *state;
+    struct pki_ca ca, other;
+    assert_int_equal(pki_ca_make("ca", NOW_S, &ca, NULL), 0);
+    assert_int_equal(pki_ca_make("ca", NOW_S, &other, NULL), 0);
+    char *former = f->api->ca_pem;
+    f->api->ca_pem = arena_printf(&f->arena, "%s", buf_cstr(&ca.cert_pem));
+    const struct api_peer good = signed_by(f, &ca, NOW_S), foreign = signed_by(f, &other, NOW_S);
+    const char *signature = strrchr(foreign.authorization, '.');
+    const struct api_peer refused[] = {
+        foreign,
+        {.authorization =
+             arena_printf(&f->arena, "%.*s%s", (int)(signature - foreign.authorization),
+                          good.authorization, signature)},
+        signed_by(f, &ca, NOW_S - SIGNED_CODE_HOURS * HOUR_S),
+        signed_by(f, &ca, NOW_S + SIGNED_CODE_HOURS * HOUR_S + 1)};
+    for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++)
+        expect(call(f, refused[i], "POST", CONSOLE_SESSION_PATH), 401);
+    expect(call(f, good, "GET", "/api"), 401);
+    const struct api_peer session = bearer(f, call(f, good, "POST", CONSOLE_SESSION_PATH), "token");
+    expect(call(f, session, "GET", "/api/v1/secrets"), 200);
+    for (int i = 0; i <= CONSOLE_RECORDS_PER_POOL; i++)
+        login(f, certificate("kubernetes-admin"));
+    fixture_freeze(NOW_S + SIGNED_CODE_HOURS * HOUR_S - 1);
+    fixture_pass(f, 61000);
+    expect(call(f, good, "POST", CONSOLE_SESSION_PATH), 401);
+    f->api->ca_pem = former;
+    pki_ca_done(&ca);
+    pki_ca_done(&other);
+}
+
+static int setup(void **state)
+{
+    fixture_freeze(NOW_S);
+    const int rc = fixture_setup_boot(state);
+    ((struct fixture *)*state)->api->web_console = true;
+    return rc;
+}
+
+int main(void)
+{
+#define T(x) cmocka_unit_test_setup_teardown(x, setup, fixture_teardown)
+    const struct CMUnitTest tests[] = {
+        T(codes_and_sessions_expire_and_are_deleted),
+        T(a_session_does_not_outlive_its_credential),
+        T(a_session_ends_with_its_service_account),
+        T(a_session_survives_a_new_ca_but_not_a_revoked_one),
+        T(records_are_bounded_and_the_largest_holder_gives_way),
+        T(a_signed_code_needs_the_cas_key_and_works_once),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,91 @@
+/* Power requests and the API server's clock. tests/cluster/machine/machine_api_test.py has the
+ * rest. */
+#include <stdio.h>
+#include <string.h>
+
+#include "../api_fixture.h"
+#include "kube/machine_api/machine_power.h"
+
+#define MACHINES "/apis/machine.keelson.dev/v1alpha1/nodemachines"
+
+static struct answer *put_status(struct fixture *f, const char *more)
+{
+    char body[512];
+    snprintf(body, sizeof body,
+             "{\"metadata\":{\"name\":\"n\"},\"status\":{\"appliance\":true,\"bootID\":\"b\"%s}}",
+             more);
+    return ask(f, "PUT", MACHINES "/n/status", body);
+}
+
+static void add_machine(struct fixture *f)
+{
+    expect(ask(f, "POST", "/api/v1/nodes",
+               "{\"metadata\":{\"name\":\"n\"},\"status\":{\"nodeInfo\":{\"bootID\":\"b\"}}}"),
+           201);
+    expect(ask(f, "POST", MACHINES, "{\"metadata\":{\"name\":\"n\"}}"), 201);
+    expect(ask(f, "POST", MACHINES "/n/reboot", NULL), 503);
+    expect(put_status(f, ""), 200);
+}
+
+/* Requests a reboot, and returns the member of the status that accepts it. */
+static const char *request_reboot(struct fixture *f)
+{
+    static char accepted[256];
+    struct answer *a = ask(f, "POST", MACHINES "/n/reboot", NULL);
+    expect(a, 201);
+    assert_non_null(strstr(a->warning, "the node is unreachable"));
+    snprintf(accepted, sizeof accepted, ",\"power\":{\"request\":\"%s\",\"phase\":\"InProgress\"}",
+             at(a, "details.uid"));
+    return accepted;
+}
+
+static void a_request_that_is_accepted_late_has_expired(void **state)
+{
+    struct fixture *f = *state;
+    add_machine(f);
+    const char *accepted = request_reboot(f);
+    expect(ask(f, "POST", MACHINES "/n/shutdown", NULL), 409);
+    fixture_pass(f, POWER_REQUEST_TTL_MS + 2000);
+    for (int attempt = 0; attempt < 2; attempt++)
+        assert_string_equal(at(put_status(f, accepted), "status.power.phase"), "Expired");
+    request_reboot(f);
+    assert_string_equal(at(ask(f, "GET", MACHINES "/n", NULL), "status.power.phase"), "");
+    fixture_pass(f, POWER_REQUEST_TTL_MS + 2000);
+    request_reboot(f);
+}
+
+static void a_request_that_is_accepted_in_time_does_not_expire(void **state)
+{
+    struct fixture *f = *state;
+    add_machine(f);
+    const char *accepted = request_reboot(f);
+    assert_string_equal(at(put_status(f, accepted), "status.power.phase"), "InProgress");
+    fixture_pass(f, POWER_REQUEST_TTL_MS + 2000);
+    assert_string_equal(at(put_status(f, accepted), "status.power.phase"), "InProgress");
+}
+
+static void a_forced_request_replaces_one_that_waits_for_pods(void **state)
+{
+    static const char force[] = "{\"force\":true}";
+    struct fixture *f = *state;
+    add_machine(f);
+    request_reboot(f);
+    expect(ask(f, "POST", MACHINES "/n/reboot", force), 201);
+    expect(ask(f, "POST", MACHINES "/n/reboot", force), 409);
+    fixture_pass(f, POWER_REQUEST_TTL_MS + 2000);
+    expect(put_status(f, request_reboot(f)), 200);
+    expect(ask(f, "POST", MACHINES "/n/shutdown", force), 201);
+    assert_string_equal(at(ask(f, "GET", MACHINES "/n", NULL), "spec.power.action"), "Shutdown");
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup_boot, fixture_teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_request_that_is_accepted_late_has_expired),
+        TEST(a_request_that_is_accepted_in_time_does_not_expire),
+        TEST(a_forced_request_replaces_one_that_waits_for_pods),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

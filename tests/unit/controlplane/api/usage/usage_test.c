@@ -1,0 +1,395 @@
+/* Sampling and the API of usage history, with a simulated clock and kubelets. */
+#include "controlplane/api/metrics/usage.h"
+
+#include "../api_fixture.h"
+#include "controlplane/api/server.h"
+#include "lib/base/str_buffer.h"
+
+#define API       "/apis/machine.keelson.dev/v1alpha1"
+#define SHOP      API "/namespaces/shop/namespaceusages/shop"
+#define TEXT(...) arena_printf(&f->arena, __VA_ARGS__)
+
+struct client_call {
+    struct loop_timer timer;
+    struct client_handlers handlers;
+    void *ctx;
+    bool fails;
+};
+
+static struct fixture *f;
+static struct sim_disk *disk;
+static struct client front;
+static int64_t minute;
+static int requests;
+static const char *unreachable; /* a part of a path */
+static const char *odd_body;    /* what that path gets instead of an error */
+static int64_t odd_delay_ms;
+static bool earlier_release;
+
+static void cancel_call(void *self, struct client_call *call)
+{
+    (void)self;
+    loop_timer_cancel(f->node.loop, &call->timer);
+    mem_free(call);
+}
+
+/* The machine uses one core on average, and a quarter whenever it is queried. */
+static void respond(void *ctx)
+{
+    struct client_call *call = ctx;
+    const long long up_ns = (minute + 1) * 60000000000LL;
+    char machine[512];
+    STR_MUST_FORMAT(machine, sizeof machine,
+                    ",\"machine\":{\"cpuNanocores\":250000000,\"cpuNanoseconds\":%lld,"
+                    "\"uptimeNanoseconds\":%lld,\"memoryBytes\":7},"
+                    "\"volumes\":[{\"namespace\":\"shop\",\"name\":\"data\","
+                    "\"usedBytes\":3},{\"namespace\":\"shop\",\"name\":\"foreign\"}]",
+                    up_ns, up_ns);
+    char body[512];
+    STR_MUST_FORMAT(
+        body, sizeof body,
+        "{\"items\":[{\"metadata\":{\"namespace\":\"shop\",\"name\":\"web\"},\"containers\":"
+        "[{\"name\":\"c\",\"usage\":{\"cpu\":\"500m\",\"memory\":\"1Ki\"}}]}]%s}",
+        earlier_release ? "" : machine);
+    call->handlers.head(call->ctx, call->fails && !odd_body ? 503 : 200);
+    call->handlers.data(call->ctx, str_of(call->fails && odd_body ? odd_body : body));
+    call->handlers.end(call->ctx, 0, "");
+    mem_free(call);
+}
+
+static int send_call(void *self, const struct client_request *r, const struct client_handlers *h,
+                     void *ctx, struct client_call **ret_call)
+{
+    struct client_call *call = mem_alloc(sizeof *call);
+    (void)self;
+    if (!call)
+        return -E_NOMEM;
+    *call = (struct client_call){
+        .handlers = *h, .ctx = ctx, .fails = unreachable && strstr(r->path, unreachable)};
+    loop_timer_init(&call->timer, respond, call);
+    loop_timer_set(f->node.loop, &call->timer, call->fails ? odd_delay_ms : 0);
+    requests++;
+    *ret_call = call;
+    return 0;
+}
+
+static int open_disk(void *ctx, struct disk *ret_disk, struct err *err)
+{
+    (void)ctx, (void)err;
+    *ret_disk = sim_disk_port(disk);
+    return 0;
+}
+
+/* Until no request is left, also no sample. */
+static void settle(void)
+{
+    while (!list_empty(&f->api->requests)) {
+        assert_int_equal(loop_turn(f->node.loop, 1), 0);
+    }
+}
+
+static struct answer *get(const char *target, int status)
+{
+    static struct answer copy;
+    struct answer *a = begin(f, "GET", target, NULL);
+    settle();
+    expect(a, status);
+    copy = *a;
+    assert_int_equal(
+        json_parse(&f->arena, arena_str(&f->arena, buf_str(&a->body)), NULL, &copy.json, NULL), 0);
+    answer_free(a);
+    return &copy;
+}
+
+static void pass_minutes(int count)
+{
+    while (count--) {
+        fixture_freeze(1800000000 + ++minute * 60);
+        fixture_pass(f, 61 * 1000);
+        settle();
+        get(API "/costs?fieldSelector=window=1m", 200); /* waits for the disk thread */
+    }
+}
+
+static void add_node(const char *name, int price, int port)
+{
+    expect(ask(f, "POST", "/api/v1/nodes",
+               TEXT("{\"metadata\":{\"name\":\"%s\",\"annotations\":{\"costs.keelson.dev/"
+                    "cpu\":\"%d\"}},"
+                    "\"status\":{\"capacity\":{\"cpu\":\"2\"},\"conditions\":[{\"type\":\"Ready\","
+                    "\"status\":\"True\"}],"
+                    "\"daemonEndpoints\":{\"kubeletEndpoint\":{\"Port\":%d}}}}",
+                    name, price, port)),
+           201);
+}
+
+static void add_shop(void)
+{
+    expect(ask(f, "POST", "/api/v1/namespaces", "{\"metadata\":{\"name\":\"shop\"}}"), 201);
+}
+
+static int setup(void **state)
+{
+    static const struct client_transport_ops ops = {.send = send_call, .cancel = cancel_call};
+    minute = requests = 0;
+    unreachable = odd_body = NULL;
+    odd_delay_ms = 0;
+    earlier_release = false;
+    fixture_freeze(1800000000);
+    fixture_setup_boot(state);
+    f = *state;
+    fixture_turn(f, 1000);
+    fixture_pass(f, 2000); /* the default FlowSchemas and their conditions are written late */
+    fixture_turn(f, 1000);
+    disk = sim_disk_new(1);
+    front = (struct client){.ops = &ops, .loop = f->node.loop};
+    api_front(f->api, &front);
+    add_node("n1", 60, 10250);
+    add_node("n2", 30, 10250);
+    add_shop();
+    expect(ask(f, "POST", "/api/v1/namespaces/shop/serviceaccounts",
+               "{\"metadata\":{\"name\":\"default\"}}"),
+           201);
+    expect(
+        ask(f, "POST", "/api/v1/namespaces/shop/pods",
+            "{\"metadata\":{\"name\":\"web\"},\"spec\":{\"nodeName\":\"n1\",\"containers\":[{"
+            "\"name\":\"c\",\"image\":\"i\"}],"
+            "\"volumes\":[{\"name\":\"v\",\"persistentVolumeClaim\":{\"claimName\":\"data\"}}]}}"),
+        201);
+    assert_int_equal(usage_start(f->api, (struct usage_directory){open_disk, NULL}), 0);
+    fixture_pass(f, 5000);
+    settle();
+    get(API "/costs?fieldSelector=window=1m", 200);
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    fixture_teardown(state);
+    sim_disk_free(disk);
+    return 0;
+}
+
+static void expect_json(const char *target, const char *path, const char *text)
+{
+    CLEANUP_BUF struct buf out = {0};
+    buf_init(&out, 4096);
+    json_write(&out, json_path(get(target, 200)->json, path));
+    assert_string_equal(buf_cstr(&out), text);
+}
+
+static const char *cost(const char *selector, const char *name, const char *path)
+{
+    const struct json *list = get(TEXT(API "/costs?fieldSelector=%s", selector), 200)->json;
+    for (const struct json *row = json_first(json_get(list, "items")); row; row = row->next)
+        if (str_is(json_path_str(row, "metadata.name"), name))
+            return json_path_cstr(row, path);
+    return "no row";
+}
+
+static void what_was_not_measured_is_a_gap(void **state)
+{
+    (void)state;
+    pass_minutes(1);
+    const int64_t revision = store_revision(f->node.store);
+    unreachable = "n1";
+    pass_minutes(1);
+    assert_non_null(strstr(get(SHOP, 200)->warning, "1 Ready node(s) did not report"));
+    unreachable = "/";
+    pass_minutes(1);
+    unreachable = NULL;
+    earlier_release = true;
+    pass_minutes(1);
+    expect_json(API "/nodeusages/n1?window=6m", "history.cpuMillicores", "[-1,250,1000,-1,-1,-1]");
+    expect_json(SHOP "?window=6m", "history.memoryBytes", "[-1,1024,1024,-1,-1,1024]");
+    const struct json *rows =
+        json_get(get(API "/costs?fieldSelector=window=1h", 200)->json, "items");
+    assert_int_equal(json_path_i64(json_first(rows), "window.measuredSeconds", 0), 4 * 60);
+    assert_int_equal(store_revision(f->node.store), revision);
+}
+
+static void a_sample_counts_for_the_minute_in_which_it_ends(void **state)
+{
+    (void)state;
+    unreachable = "n2";
+    odd_delay_ms = 3600 * 1000;
+    requests = 0;
+    fixture_freeze(1800000000 + ++minute * 60);
+    fixture_pass(f, 61 * 1000);
+    while (requests < 2)
+        fixture_pass(f, 1);
+    fixture_pass(f, 1);
+    fixture_freeze(1800000000 + ++minute * 60);
+    fixture_pass(f, 45 * 1000);
+    settle();
+    expect_json(SHOP "?window=3m", "history.memoryBytes", "[1024,-1,1024]");
+}
+
+static void an_odd_or_silent_kubelet_does_not_affect_the_others(void **state)
+{
+    static const char *const bodies[] = {
+        "", "[1]", "{\"items\":[{\"containers\":[3]}],\"machine\":4,\"volumes\":[null]}",
+        "{\"machine\":{\"memoryBytes\":9223372036854775807,\"cpuNanoseconds\":-1}}"};
+    (void)state;
+    unreachable = "n2";
+    for (size_t i = 0; i < sizeof bodies / sizeof bodies[0]; i++) {
+        odd_body = bodies[i];
+        pass_minutes(1);
+        get(API "/nodeusages/n2?window=7d", 200);
+    }
+    odd_delay_ms = 3600 * 1000;
+    requests = 0;
+    fixture_freeze(1800000000 + ++minute * 60);
+    fixture_pass(f, 61 * 1000);
+    while (requests < 2)
+        fixture_pass(f, 1);
+    fixture_pass(f, 1);
+    fixture_pass(f, 45 * 1000);
+    settle();
+    expect_json(SHOP "?window=5m", "history.cpuMillicores", "[500,500,500,500,500]");
+    expect_json(API "/nodeusages/n2?window=1m", "history.memoryBytes", "[-1]");
+}
+
+static void current_values_outlast_missed_samples_for_five_minutes(void **state)
+{
+    (void)state;
+    unreachable = "/";
+    pass_minutes(2);
+    unreachable = "n1";
+    pass_minutes(3);
+    assert_string_equal(at(get(API "/nodeusages/n1", 200), "timestamp"), "2027-01-15T08:00:00Z");
+    expect_json(SHOP, "current.cpuMillicores", "500");
+    assert_int_equal(json_count(json_get(get(SHOP, 200)->json, "volumes")), 1);
+    pass_minutes(1);
+    assert_null(json_get(get(SHOP, 200)->json, "current"));
+    assert_null(json_get(get(API "/nodeusages/n1", 200)->json, "current"));
+}
+
+static void costs_keep_the_prices_and_nodes_of_their_time(void **state)
+{
+    (void)state;
+    pass_minutes(1);
+    expect(ask(f, "DELETE", "/api/v1/nodes/n2", NULL), 200);
+    expect(ask(f, "DELETE", "/api/v1/nodes/n1", NULL), 200);
+    add_node("n1", 120, 10250);
+    pass_minutes(2);
+    assert_string_equal(cost("window=1h", "shop", "accumulated.cpu"), "3.000000");
+    assert_string_equal(cost("window=1h", "shop", "hourly.total"), "45.000000");
+    assert_string_equal(cost("window=1h", "__idle__", "accumulated.total"), "11.000000");
+    assert_string_equal(cost("window=7d,by=node", "n1", "accumulated.total"), "12.000000");
+    assert_string_equal(cost("by=node,window=today", "n2", "accumulated.idle"), "2.000000");
+    assert_string_equal(cost("window=1800000000%5C,1800000060", "shop", "accumulated.cpu"),
+                        "0.500000");
+    assert_string_equal(cost("by=node,window=2m", "n2", "monthly"), "no row");
+}
+
+static void a_recreated_namespace_has_no_past_but_its_costs_remain(void **state)
+{
+    (void)state;
+    expect_json(SHOP, "volumes", "[{\"name\":\"data\",\"usedBytes\":3,\"capacityBytes\":0}]");
+    expect(ask(f, "DELETE", "/api/v1/namespaces/shop/pods/web?gracePeriodSeconds=0", NULL), 200);
+    expect(ask(f, "DELETE", "/api/v1/namespaces/shop", NULL), 200);
+    expect(ask(f, "PUT", "/api/v1/namespaces/shop/finalize",
+               "{\"metadata\":{\"name\":\"shop\"},\"spec\":{}}"),
+           200);
+    get(SHOP, 404);
+    assert_string_equal(cost("window=1h", "shop", "accumulated.total"), "0.500000");
+    add_shop();
+    assert_null(json_get(get(SHOP, 200)->json, "current"));
+    pass_minutes(1);
+    expect_json(SHOP "?window=2m", "history.cpuMillicores", "[-1,0]");
+}
+
+static void a_new_node_is_sampled_within_seconds(void **state)
+{
+    (void)state;
+    add_node("n3", 1, 10250);
+    fixture_turn(f, 5);
+    fixture_pass(f, 2000);
+    settle();
+    expect_json(API "/nodeusages/n3?window=1m", "history.memoryBytes", "[7]");
+    assert_string_equal(cost("window=1h", "shop", "accumulated.total"), "0.500000");
+}
+
+static void a_large_cluster_is_sampled_less_often(void **state)
+{
+    (void)state;
+    for (int i = 0; i < USAGE_NODES_PER_MINUTE; i++)
+        add_node(TEXT("no-kubelet-%d", i), 3, 0);
+    requests = 0;
+    pass_minutes(4);
+    assert_int_equal(requests, 2 * 2);
+    expect_json(SHOP "?window=4m", "history.cpuMillicores", "[500,500,500,500]");
+    assert_string_equal(cost("by=node,window=1m", "__other__", "accumulated.total"), "50.200000");
+    assert_non_null(
+        strstr(get(API "/costs?fieldSelector=by=node,window=1m", 200)->warning, "__other__"));
+}
+
+static void a_full_disk_is_a_warning_and_a_metric(void **state)
+{
+    (void)state;
+    sim_disk_capacity(disk, 1);
+    pass_minutes(5);
+    assert_non_null(strstr(get(API "/nodeusages", 200)->warning, "node-1: the disk is full"));
+    assert_non_null(strstr(buf_cstr(&ask(f, "GET", "/metrics", NULL)->body),
+                           "\nkeelson_usage_history_failed 1"));
+}
+
+static void invalid_queries_are_refused(void **state)
+{
+    (void)state;
+    get(API "/namespaces/default/namespaceusages/shop", 404);
+    get(API "/nodeusages?window=1h", 400);
+    get(API "/nodeusages?fieldSelector=a=b", 400);
+    get(SHOP "?window=soon", 400);
+    get(API "/costs?fieldSelector=window=1h,by=workload", 400);
+    get(API "/costs?fieldSelector=window=1h&labelSelector=a", 400);
+}
+
+static void reads_and_samples_can_be_abandoned(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 3; i++)
+        answer_free(begin(f, "GET", API "/costs?fieldSelector=window=1h", NULL));
+    expect_json(SHOP "?window=1m", "history.cpuMillicores", "[500]");
+    answer_free(begin(f, "GET", API "/costs?fieldSelector=window=1h", NULL));
+    fixture_pass(f, 61 * 1000);
+}
+
+static void sampling_recovers_from_a_lack_of_memory(void **state)
+{
+    (void)state;
+    for (uint64_t nth = 1; nth < 70; nth++) {
+        fixture_freeze(1800000000 + ++minute * 60);
+        mem_fail_nth(nth);
+        fixture_pass(f, 61 * 1000);
+        settle();
+        mem_fail_nth(0);
+    }
+    pass_minutes(2);
+    expect_json(SHOP "?window=1m", "history.cpuMillicores", "[500]");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(current_values_outlast_missed_samples_for_five_minutes,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(an_odd_or_silent_kubelet_does_not_affect_the_others, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(what_was_not_measured_is_a_gap, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_sample_counts_for_the_minute_in_which_it_ends, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(costs_keep_the_prices_and_nodes_of_their_time, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(a_recreated_namespace_has_no_past_but_its_costs_remain,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(a_new_node_is_sampled_within_seconds, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_large_cluster_is_sampled_less_often, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_full_disk_is_a_warning_and_a_metric, setup, teardown),
+        cmocka_unit_test_setup_teardown(invalid_queries_are_refused, setup, teardown),
+        cmocka_unit_test_setup_teardown(reads_and_samples_can_be_abandoned, setup, teardown),
+        cmocka_unit_test_setup_teardown(sampling_recovers_from_a_lack_of_memory, setup, teardown),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

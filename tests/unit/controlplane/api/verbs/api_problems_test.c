@@ -1,0 +1,94 @@
+/* A member's faults: how they are listed, bounded and stored. */
+#include <stdio.h>
+#include <string.h>
+
+#include "../api_fixture.h"
+#include "controlplane/api/about/problem_reports.h"
+#include "controlplane/api/problems.h"
+#include "lib/base/log.h"
+
+static const struct json *listed(struct fixture *f, const char *severity)
+{
+    const struct answer *a = ask(f, "GET", "/problems", NULL);
+    expect(a, 200);
+    return json_get(json_first(json_get(a->json, "items")), severity);
+}
+
+static void pass_seconds(struct fixture *f, int seconds)
+{
+    for (int i = 0; i < seconds; i++) {
+        fixture_pass(f, 1000);
+        fixture_turn(f, 5);
+    }
+}
+
+static bool stored_has(struct fixture *f, const char *text)
+{
+    char key[40];
+    snprintf(key, sizeof key, "!problems/%llu", (unsigned long long)store_id(f->node.store));
+    const struct store_value *v = store_get(f->node.store, str_of(key));
+    assert_non_null(v);
+    return memmem(store_value_bytes(v).p, v->size, text, strlen(text)) != NULL;
+}
+
+static void faults_are_listed_within_bounds(void **state)
+{
+    struct fixture *f = *state;
+    char text[100];
+    log_level_set(LOG_ERR);
+    for (int i = 0; i < 2000; i++) {
+        snprintf(text, sizeof text, "%d", i);
+        api_problem_set(f->api, text, API_WARNING, "%2000d", i);
+    }
+    api_problem_set(f->api, "late", API_PROBLEM, "two\nlines \xff");
+    assert_string_equal(json_cstr(json_first(listed(f, "problems"))), "two lines ?");
+    assert_string_equal(json_cstr(json_at(listed(f, "warnings"), 10)),
+                        "warnings not shown: 1013 or more; see the member's log");
+    api_problem_clear(f->api, "late");
+    assert_int_equal(json_count(listed(f, "problems")), 0);
+}
+
+static void reading_needs_a_role(void **state)
+{
+    struct fixture *f = *state;
+    const struct api_peer user = {.local_user = "ann", .cert_groups = (const char *const[]){NULL}};
+    expect(ask_with(f, &user, "GET", "/problems", NULL, NULL, NULL), 403);
+    expect(ask(f, "POST", "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings",
+               "{\"metadata\":{\"name\":\"ann\"},\"subjects\":[{\"kind\":\"User\",\"name\":\"ann\"}"
+               "],\"roleRef\":{\"kind\":\"ClusterRole\",\"name\":\"keelson:machine-viewer\"}}"),
+           201);
+    expect(ask_with(f, &user, "GET", "/problems", NULL, NULL, NULL), 200);
+}
+
+static void only_changes_are_stored_even_above_the_quota(void **state)
+{
+    struct fixture *f = *state;
+    assert_int_equal(problem_reports_start(f->api, "192.0.2.1:6443"), 0);
+    api_problem_set(f->api, "k", API_PROBLEM, "before the restart");
+    pass_seconds(f, 4);
+    assert_true(stored_has(f, "before the restart"));
+    f->node.options.quota_bytes = 1024;
+    fixture_restart(f);
+    assert_int_equal(problem_reports_start(f->api, "192.0.2.1:6443"), 0);
+    pass_seconds(f, 4);
+    assert_false(stored_has(f, "before the restart"));
+    const int64_t revision = store_revision(f->node.store);
+    fixture_pass(f, 3600 * 1000);
+    for (int i = 0; i < 100; i++) {
+        api_problem_set(f->api, "k", API_WARNING, "value %d", i < 10 ? i : 10);
+        pass_seconds(f, 1);
+    }
+    assert_true(stored_has(f, "value 10"));
+    assert_int_equal(store_revision(f->node.store), revision + 2);
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup_boot, fixture_teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(faults_are_listed_within_bounds),
+        TEST(reading_needs_a_role),
+        TEST(only_changes_are_stored_even_above_the_quota),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

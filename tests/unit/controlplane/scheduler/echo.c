@@ -1,0 +1,1 @@
+#include "tests/unit/kube/client/echo.c"

@@ -1,2 +1,0 @@
-/* The transport that a test plays, as the client's tests have it. */
-#include "../client/script.c"

@@ -1,0 +1,127 @@
+/* Which states of a cluster are problems, and which are notes. */
+#include "kube/health/cluster.h"
+
+#include "lib/codec/time.h"
+#include "kube/health/expiry.h"
+#include "kube/machine_api/node_certificates.h"
+#include "kube/volume/volume_backup.h"
+#include "tests/unit/kube/health/fixture.h"
+
+#define JUNE(day) "'2030-06-" day "T00:00:00Z'"
+#define BACKUP(day, status) \
+    "{spec: {schedule: x}, status: {files: [{time: " JUNE(day) "}], " status "}}"
+#define CLAIM(fields) BACKUP("14", "volumes: {claims: [{" fields "}]}")
+#define WRITING(day)                                                                              \
+    "{spec: {schedule: '@daily'}, status: {phase: Writing, time: " JUNE(day) ", nextTime: " JUNE( \
+        "16") ", files: [{time: " JUNE(day) "}]}}"
+#define SUSPENDED(file) "{spec: {schedule: x, suspend: true}, status: {files: [" file "]}}"
+#define EXPIRES(time)                                  \
+    "{metadata: {annotations: {" NODE_EXPIRY ": " time \
+    "}}, status: {conditions: [{type: Ready, status: 'True'}]}}"
+
+static struct health_report assess(enum health_kind_id kind, const char *object, int copies,
+                                   uint32_t max_findings)
+{
+    struct health_cluster c;
+    health_cluster_init(&c, &arena, time_text_ms(STR("2030-06-15T00:00:00Z"), 0));
+    c.report.max_findings = max_findings;
+    for (int i = 0; i < copies; i++)
+        health_cluster_add(&c, kind, yaml(object), NULL);
+    c.listed[kind] = true;
+    health_cluster_finish(&c, 0, 0);
+    return c.report;
+}
+
+static void findings_begin_at_the_thresholds_of_the_manual(void **state)
+{
+    static const struct {
+        enum health_kind_id kind;
+        const char *object, *problem, *note;
+    } cases[] = {
+        {HEALTH_NODES, EXPIRES("'2030-07-16T00:00:00Z'"), "", ""},
+        {HEALTH_NODES, EXPIRES("'2030-07-14T00:00:00Z'"), "Certificate expiring", ""},
+        {HEALTH_NODES, EXPIRES(JUNE("14")), "Certificate expired", ""},
+        {HEALTH_NODES, "spec: {unschedulable: true}", "NotReady", "Cordoned"},
+        {HEALTH_MEMBERS, "status: {role: Voter}", "Disconnected", ""},
+        {HEALTH_BACKUPS, "{}", "", "No backup"},
+        {HEALTH_BACKUPS, "status: {phase: Waiting, nextTime: " JUNE("16") "}", "", ""},
+        {HEALTH_BACKUPS, BACKUP("09", "nextTime: " JUNE("15")), "", ""},
+        {HEALTH_BACKUPS, BACKUP("07", "phase: Done"), "", "Old backup"},
+        {HEALTH_BACKUPS, BACKUP("13", "nextTime: " JUNE("14")), "Backup overdue", ""},
+        {HEALTH_BACKUPS, BACKUP("13", "phase: Failed"), "Backup failed", ""},
+        {HEALTH_BACKUPS, WRITING("14"), "", ""},
+        {HEALTH_BACKUPS, WRITING("13"), "Backup overdue", ""},
+        {HEALTH_BACKUPS, SUSPENDED("{time: " JUNE("09") "}"), "", ""},
+        {HEALTH_BACKUPS, SUSPENDED("{time: " JUNE("07") "}"), "Old backup", ""},
+        {HEALTH_BACKUPS, SUSPENDED(""), "No backup", ""},
+        {HEALTH_BACKUPS, BACKUP("13", "s3: {phase: Failed}"), "Upload failed", ""},
+        {HEALTH_BACKUPS, CLAIM("phase: Failed"), "Volume backup failed", ""},
+        {HEALTH_BACKUPS, CLAIM("dueTime: '2030-06-14T23:00:00Z'"), "", ""},
+        {HEALTH_BACKUPS, CLAIM("dueTime: " JUNE("14")), "", "Volume backup overdue"},
+        {HEALTH_BACKUPS, CLAIM("dueTime: " JUNE("13")), "Volume backup overdue", ""},
+        {HEALTH_BACKUPS, CLAIM("time: " JUNE("13") ", dueTime: " JUNE("14")),
+         "Volume backup overdue", ""},
+        {HEALTH_BACKUPS, CLAIM("phase: Succeeded, message: x"), "", "Volume backup warning"},
+        {HEALTH_BACKUPS, CLAIM("phase: Skipped, message: x"), "", ""},
+        {HEALTH_BACKUPS, CLAIM("message: '" VOLUME_BACKUP_RESTORE_FAILED "'"),
+         "Volume backup skipped", ""},
+        {HEALTH_BACKUPS, CLAIM("phase: Skipped, message: " VOLUME_BACKUP_HELD), "", ""},
+        {HEALTH_BACKUPS,
+         CLAIM("phase: Skipped, node: a, time: " JUNE("13") ", message: " VOLUME_BACKUP_HELD),
+         "Volume backup skipped", ""},
+        {HEALTH_DEPLOYMENTS, "spec: {replicas: 0}", "", ""},
+        {HEALTH_DEPLOYMENTS,
+         "status: {readyReplicas: 1, conditions: [{type: Progressing, status: 'False'}]}", "",
+         "Rollout stalled"},
+        {HEALTH_STATEFUL_SETS, "{spec: {replicas: 2}, status: {readyReplicas: 1}}", "",
+         "Not ready"},
+        {HEALTH_DAEMON_SETS, "status: {desiredNumberScheduled: 2, numberReady: 2}", "", ""},
+        {HEALTH_DAEMON_SETS, "status: {desiredNumberScheduled: 2}", "", "Not ready"},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        const struct health_report r = assess(cases[i].kind, cases[i].object, 1, 0);
+        assert_string_equal(json_path_cstr(json_first(r.problems), "reason"), cases[i].problem);
+        assert_string_equal(json_path_cstr(json_first(r.notes), "reason"), cases[i].note);
+    }
+}
+
+static void the_excess_is_counted(void **state)
+{
+    (void)state;
+    const struct health_report r = assess(HEALTH_DEPLOYMENTS, "spec: {replicas: 1}", 53, 0);
+    expect_text(json_path_cstr(json_at(r.notes, 50), "message"), "3 more workloads");
+    assert_int_equal(assess(HEALTH_NODES, "{}", 5, 2).omitted, 3);
+}
+
+static const struct json *notes_on_node_b(const char *member)
+{
+    struct health_cluster c;
+    health_cluster_init(&c, &arena, 0);
+    if (member)
+        health_cluster_add(&c, HEALTH_MEMBERS, yaml(member), NULL);
+    health_cluster_add(
+        &c, HEALTH_NODES,
+        yaml("metadata: {name: b, labels: {node-role.kubernetes.io/control-plane: ''}}"), NULL);
+    health_cluster_finish(&c, 0, 0);
+    return c.report.notes;
+}
+
+static void a_control_plane_node_that_is_no_member_is_named(void **state)
+{
+    (void)state;
+    const struct json *notes = notes_on_node_b("{metadata: {name: a}, status: {role: Leader}}");
+    expect_text(json_path_cstr(json_first(notes), "message"), "b has the label of a control plane");
+    assert_null(json_first(notes_on_node_b("{metadata: {name: b}, status: {role: Leader}}")));
+    assert_null(json_first(notes_on_node_b(NULL)));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(findings_begin_at_the_thresholds_of_the_manual),
+        cmocka_unit_test(the_excess_is_counted),
+        cmocka_unit_test(a_control_plane_node_that_is_no_member_is_named),
+    };
+    return cmocka_run_group_tests(tests, set_up, tear_down);
+}
