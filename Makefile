@@ -1,6 +1,6 @@
 # Keelson's build. `make help` lists the targets. Everything made goes to $(BUILD); the libraries and
 # the kernel go to $(DEPS), which several build directories can share:  make BUILD=/tmp/mine unit DIR=store
-include image/arch.mk image/hardening/flags.mk
+include image/toolchain/arch.mk image/toolchain/hardening/flags.mk
 ARCH_DIR := $(addprefix /,$(filter-out amd64,$(ARCH)))
 BUILD ?= build$(ARCH_DIR)
 DEPS ?= build/deps$(ARCH_DIR)
@@ -8,7 +8,7 @@ KERNEL ?= debian
 TIME ?= 60
 # Functions and lines. Variables and types (-g) take a quarter longer to compile.
 DEBUG_INFO ?= -g1
-JOBS := $(or $(JOBS),$(shell image/cores))
+JOBS := $(or $(JOBS),$(shell image/toolchain/cores))
 ifneq ($(shell expr '$(JOBS)' : '\([1-9][0-9]*\)'),$(JOBS))
 $(error JOBS takes a whole number above 0, not '$(JOBS)')
 endif
@@ -129,9 +129,9 @@ all: $(BUILD)/keelson
 # ---- third-party libraries ----
 # Stamps are named by content, so that checkouts can share $(DEPS).
 sum = $(shell cat $(1) | sha256sum | cut -c1-12)
-LIBRARIES := $(DEPS)/.libraries-$(call sum,image/deps.lock image/deps.mk image/linked image/unlinked image/config/*.h image/config/arch/* \
+LIBRARIES := $(DEPS)/.libraries-$(call sum,image/deps.lock image/libraries/deps.mk image/libraries/linked image/libraries/unlinked image/libraries/config/*.h image/libraries/config/arch/* \
     $(HARDENING_FILES))
-make_deps = flock $(DEPS)/.lock $(MAKE) -s -f image/deps.mk DEPS=$(DEPS)
+make_deps = flock $(DEPS)/.lock $(MAKE) -s -f image/libraries/deps.mk DEPS=$(DEPS)
 deps: $(LIBRARIES)
 $(LIBRARIES):
 	@command -v $(CROSS)gcc >/dev/null || { echo "$(CROSS)gcc is missing. Run: ARCH=$(ARCH) image/prerequisites build" >&2; exit 2; }
@@ -164,8 +164,8 @@ $(BUILD)/schema_gen: $(SCHEMA_GEN) $(wildcard core/kube/schema/gen/*.h)
 $(BUILD)/gen/schema_tables.c: $(BUILD)/schema_gen $(wildcard core/kube/schema/*-api.tsv) core/kube/schema/go-fields.tsv core/kube/schema/descriptions.tsv
 	@echo "  GEN     $@" && $< $(filter %.tsv,$^) $@
 # With the directories, so that a deleted file counts.
-$(BUILD)/gen/ui_files.c: image/ui image/npm.py $(wildcard core/ui/*.json) $(shell find core/ui/src -not -name '.*')
-	@echo "  GEN     $@" && image/ui table $@
+$(BUILD)/gen/ui_files.c: image/toolchain/ui image/inputs/npm.py $(wildcard core/ui/*.json) $(shell find core/ui/src -not -name '.*')
+	@echo "  GEN     $@" && image/toolchain/ui table $@
 
 # ---- objects and one archive a folder, for each flavour ----
 # archive FLAVOUR NAME SOURCES [EXTRA OBJECTS]
@@ -220,8 +220,8 @@ $(BUILD)/obj/shim_elf.o: $(BUILD)/shim.elf
 	@mkdir -p $(@D) && printf '.section .rodata.shim,"a"\n.balign 16\n.globl shim_elf_start,shim_elf_end\nshim_elf_start:\n.incbin "$<"\nshim_elf_end:\n.section .note.GNU-stack,"",@progbits\n' | $(CROSS)gcc -c -x assembler - -o $@
 
 # ---- the binary ----
-$(BUILD)/keelson.debug: $(BUILD)/core_main.a $(below_ship) image/unwind.ld
-	@echo "  LD      $@" && $(call LINK_ship,$(filter %.a,$^)) -Wl,--no-eh-frame-hdr,-T,image/unwind.ld
+$(BUILD)/keelson.debug: $(BUILD)/core_main.a $(below_ship) image/toolchain/unwind.ld
+	@echo "  LD      $@" && $(call LINK_ship,$(filter %.a,$^)) -Wl,--no-eh-frame-hdr,-T,image/toolchain/unwind.ld
 	@! readelf -lW $@ | grep -q INTERP || { echo "$@ asks for an interpreter" >&2; exit 1; }
 # Only debuggers unwind the stack, and they read keelson.debug.
 $(BUILD)/keelson: $(BUILD)/keelson.debug
@@ -238,26 +238,26 @@ $(BUILD)/faulty/keelson: $(BUILD)/obj/tests/fault/faulty_controllers.o $(BUILD)/
 
 # ---- kernel and images ----
 KDIR := $(DEPS)/kernel-$(KERNEL)
-KSTAMP := $(KDIR)/.kernel-$(call sum,image/kernel $(if $(filter tuned,$(KERNEL)),kernel-glue/config/tuned.fragment))
+KSTAMP := $(KDIR)/.kernel-$(call sum,image/inputs/kernel $(if $(filter tuned,$(KERNEL)),kernel-glue/config/tuned.fragment))
 kernel: $(KSTAMP)
 $(KSTAMP):
 	@$(if $(filter tuned,$(KERNEL)),image/prerequisites tuned)
-	@mkdir -p $(DEPS) && flock $(DEPS)/.kernel-lock image/kernel $(KERNEL) $(KDIR) && touch $@
-ZONES := $(DEPS)/zoneinfo-$(call sum,image/zones)
+	@mkdir -p $(DEPS) && flock $(DEPS)/.kernel-lock image/inputs/kernel $(KERNEL) $(KDIR) && touch $@
+ZONES := $(DEPS)/zoneinfo-$(call sum,image/inputs/zones)
 $(ZONES):
-	@mkdir -p $(DEPS) && flock $(DEPS)/.zones-lock sh -c 'test -d $@ || { image/zones $@-new && mv $@-new $@; }'
-TOOLS := $(DEPS)/tools-$(call sum,image/tools.lock image/tools.mk $(HARDENING_FILES))
+	@mkdir -p $(DEPS) && flock $(DEPS)/.zones-lock sh -c 'test -d $@ || { image/inputs/zones $@-new && mv $@-new $@; }'
+TOOLS := $(DEPS)/tools-$(call sum,image/tools.lock image/libraries/tools.mk $(HARDENING_FILES))
 $(TOOLS): | $(LIBRARIES)
-	+@flock $(DEPS)/.tools-lock sh -c 'test -d $@ || { $(MAKE) -s -f image/tools.mk DEPS=$(DEPS) OUT=$@-new && mv $@-new $@; }'
+	+@flock $(DEPS)/.tools-lock sh -c 'test -d $@ || { $(MAKE) -s -f image/libraries/tools.mk DEPS=$(DEPS) OUT=$@-new && mv $@-new $@; }'
 FIRMWARE_amd64 := firmware-realtek firmware-misc-nonfree firmware-bnx2 firmware-bnx2x firmware-qlogic \
     firmware-intel-misc firmware-intel-graphics firmware-amd-graphics intel-microcode amd64-microcode
 FIRMWARE_arm64 := firmware-realtek firmware-misc-nonfree
 FIRMWARE_PACKAGES ?= $(FIRMWARE_$(ARCH))
-FWDIR := $(DEPS)/firmware-$(shell { cat image/firmware; echo $(FIRMWARE_PACKAGES); } | sha256sum | cut -c1-12)
+FWDIR := $(DEPS)/firmware-$(shell { cat image/inputs/firmware; echo $(FIRMWARE_PACKAGES); } | sha256sum | cut -c1-12)
 kernel: $(FWDIR)
 $(FWDIR):
 	@mkdir -p $(DEPS) && flock $(DEPS)/.firmware-lock \
-	    sh -c 'test -d $@ || { image/firmware $@-new $(FIRMWARE_PACKAGES) && mv $@-new $@; }'
+	    sh -c 'test -d $@ || { image/inputs/firmware $@-new $(FIRMWARE_PACKAGES) && mv $@-new $@; }'
 export MODULES FIRMWARE MICROCODE CMDLINE MODULE_SIGNATURES ESP_MIB
 # record FILE TEXT: rewrites the file only when the text has changed
 record = mkdir -p $(dir $(1)) && { printf '%s\n' "$(2)" | cmp -s - $(1) || printf '%s\n' "$(2)" >$(1); }
@@ -269,35 +269,35 @@ MODULE_INPUTS := $(KSTAMP) $(FWDIR) $(TOOLS) $(BUILD)/kernel-choice $(BUILD)/ima
     kernel-glue/config/modules.txt $(shell find $(wildcard $(FIRMWARE) $(filter %.ko %.ko.xz,$(MODULES))) /dev/null -type f)
 image:
 	+@$(call build,all,$(BUILD)/keelson.img)
-$(BUILD)/system.img: $(MODULE_INPUTS) image/mksystem image/mkverity
-	@image/mksystem $(KDIR) $(FWDIR) $(TOOLS) $(BUILD)/system
-$(BUILD)/boot.cpio.zst: $(BUILD)/system.img image/mkboot image/mkcpio
-	@image/mkboot $(KDIR) $(FWDIR) $(TOOLS) $(BUILD)/system.verity $(BUILD)/boot
-$(BUILD)/microcode.cpio: $(FWDIR) $(BUILD)/image-options image/mkmicrocode image/mkcpio
-	@image/mkmicrocode $(FWDIR) $@
+$(BUILD)/system.img: $(MODULE_INPUTS) image/rootfs/mksystem image/rootfs/mkverity
+	@image/rootfs/mksystem $(KDIR) $(FWDIR) $(TOOLS) $(BUILD)/system
+$(BUILD)/boot.cpio.zst: $(BUILD)/system.img image/rootfs/mkboot image/rootfs/mkcpio
+	@image/rootfs/mkboot $(KDIR) $(FWDIR) $(TOOLS) $(BUILD)/system.verity $(BUILD)/boot
+$(BUILD)/microcode.cpio: $(FWDIR) $(BUILD)/image-options image/rootfs/mkmicrocode image/rootfs/mkcpio
+	@image/rootfs/mkmicrocode $(FWDIR) $@
 # The keys whose releases this image accepts.
 $(BUILD)/release-keys.pem: $(BUILD)/keelson FORCE
-	@image/release-keys $(BUILD)/keelson "$(RELEASE_KEY)" $(TRUSTED_KEYS) >$@.new
+	@image/release/release-keys $(BUILD)/keelson "$(RELEASE_KEY)" $(TRUSTED_KEYS) >$@.new
 	@cmp -s $@.new $@ && rm $@.new || mv $@.new $@
-$(BUILD)/keelson.efi: $(BUILD)/keelson $(BUILD)/boot.cpio.zst $(BUILD)/microcode.cpio $(ZONES) image/mkuki \
-    $(BUILD)/release-keys.pem image/mkinitramfs image/root-files kernel-glue/config/cmdline \
-    image/mkchainloader image/mkefi $(wildcard image/chainloader/* image/efi/*)
-	@image/mkinitramfs $(BUILD)/keelson $(KDIR) $(ZONES) $(BUILD)/boot.cpio.zst $(BUILD)/release-keys.pem $(BUILD)/initramfs
-	@image/mkuki $(KDIR) $(BUILD)/initramfs.cpio.zst $(BUILD)/microcode.cpio $(VERSION) $@
-$(BUILD)/keelson.img: $(BUILD)/keelson.efi image/mkdisk image/mkbios image/bios.sh image/grub.cfg
-	@image/mkdisk $(FWDIR)/systemd-boot$(call arch,efi).efi $(BUILD)/keelson.efi $(BUILD)/system $(VERSION) $@ \
+$(BUILD)/keelson.efi: $(BUILD)/keelson $(BUILD)/boot.cpio.zst $(BUILD)/microcode.cpio $(ZONES) image/boot/mkuki \
+    $(BUILD)/release-keys.pem image/rootfs/mkinitramfs image/rootfs/root-files kernel-glue/config/cmdline \
+    image/boot/mkchainloader image/boot/mkefi $(wildcard image/boot/chainloader/* image/boot/efi/*)
+	@image/rootfs/mkinitramfs $(BUILD)/keelson $(KDIR) $(ZONES) $(BUILD)/boot.cpio.zst $(BUILD)/release-keys.pem $(BUILD)/initramfs
+	@image/boot/mkuki $(KDIR) $(BUILD)/initramfs.cpio.zst $(BUILD)/microcode.cpio $(VERSION) $@
+$(BUILD)/keelson.img: $(BUILD)/keelson.efi image/media/mkdisk image/boot/mkbios image/boot/bios.sh image/boot/grub.cfg
+	@image/media/mkdisk $(FWDIR)/systemd-boot$(call arch,efi).efi $(BUILD)/keelson.efi $(BUILD)/system $(VERSION) $@ \
 	    $(if $(filter amd64,$(ARCH)),$(FWDIR)/grub)
 ifeq ($(ARCH),arm64)
-RPI4 := $(DEPS)/rpi4-$(call sum,image/rpi4/fetch)
+RPI4 := $(DEPS)/rpi4-$(call sum,image/media/rpi4/fetch)
 $(RPI4): | $(KSTAMP)
-	@flock $(DEPS)/.rpi4-lock sh -c 'test -d $@ || { image/rpi4/fetch $@-new && mv $@-new $@; }'
-$(BUILD)/keelson-rpi4.img: $(RPI4) $(BUILD)/keelson.efi image/mkdisk $(wildcard image/rpi4/*)
-	@image/rpi4/mkdisk $< $(FWDIR)/systemd-bootaa64.efi $(BUILD)/keelson.efi $(BUILD)/system $(VERSION) $@
+	@flock $(DEPS)/.rpi4-lock sh -c 'test -d $@ || { image/media/rpi4/fetch $@-new && mv $@-new $@; }'
+$(BUILD)/keelson-rpi4.img: $(RPI4) $(BUILD)/keelson.efi image/media/mkdisk $(wildcard image/media/rpi4/*)
+	@image/media/rpi4/mkdisk $< $(FWDIR)/systemd-bootaa64.efi $(BUILD)/keelson.efi $(BUILD)/system $(VERSION) $@
 endif
 
 # ---- building on all cores, with few lines ----
 # build GOALS [IMAGE GOALS]
-build = image/progress $$(MAKEFLAGS= make -n -o $(LIBRARIES) BUILD=$(BUILD) DEPS=$(DEPS) $(1) | grep -c '"  CC ') \
+build = image/toolchain/progress $$(MAKEFLAGS= make -n -o $(LIBRARIES) BUILD=$(BUILD) DEPS=$(DEPS) $(1) | grep -c '"  CC ') \
     $(quiet_make) $(if $(2),boot-files) $(1) $(if $(2),&& $(quiet_make) $(2))
 quiet_make = $(MAKE) --no-print-directory -s
 # In makes of their own: this one would start each step of a chain only after all compilers.
@@ -309,7 +309,7 @@ boot-downloads:
 goals:
 	+@$(call build,$(GOALS))
 
-include image/boot-media.mk image/release.mk
+include image/media/boot-media.mk image/release/release.mk
 
 # ---- on an ordinary Linux ----
 PREFIX ?= /usr/local
@@ -317,7 +317,7 @@ SYSCONFDIR ?= /etc
 install:
 	@image/prerequisites build
 	+@$(call build,all)
-	@image/install $(BUILD)/keelson $(DEPS) "$(DESTDIR)" $(PREFIX) $(SYSCONFDIR)
+	@image/package/install $(BUILD)/keelson $(DEPS) "$(DESTDIR)" $(PREFIX) $(SYSCONFDIR)
 deb:
 	@image/prerequisites build
 	+@$(call build,all)
@@ -555,7 +555,7 @@ docs:
 	@mkdocs build -f image/site/mkdocs.yml -d $(abspath $(BUILD))/docs
 format:
 	@git ls-files -co --exclude-standard '*.c' '*.h' | grep -vxFf tests/lint/unlinted | xargs clang-format-19 -i
-	@image/ui format
+	@image/toolchain/ui format
 size: all
 	@size $(BUILD)/keelson.debug $(wildcard $(BUILD)/shim.elf)
 	@ls -l $(wildcard $(BUILD)/keelson $(BUILD)/keelson.efi $(BUILD)/keelson.img) | awk '{ printf "%10d %s\n", $$5, $$NF }'

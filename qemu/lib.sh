@@ -11,7 +11,7 @@ me=${0##*/}
 
 die() { echo "qemu/$me: $*" >&2; exit 1; }
 usage_error() { echo "qemu/$me: $* (see qemu/$me help)" >&2; exit 2; }
-keelson() { "$top/image/run-target" "$build/keelson" "$@"; }
+keelson() { "$top/image/toolchain/run-target" "$build/keelson" "$@"; }
 # A zombie without other threads does not count: a container's PID 1 may never reap it.
 running() { kill -0 "$1" 2>/dev/null && [ "$(grep -Ecs '^(State:.Z|Threads:.1$)' "/proc/$1/status")" != 2 ]; }
 alive() { [ -s "$1" ] && running "$(cat "$1")"; }
@@ -216,7 +216,7 @@ write_ports() {
 new_config() {
     config_binary=$(dirname "${DISK_IMAGE:-$build/keelson.img}")/keelson
     [ -f "$config_binary" ] || config_binary=$build/keelson
-    "$top/image/run-target" "$config_binary" config new --name "$1" --endpoint "$2" --out "$3" >"$dir/config.log" 2>&1 ||
+    "$top/image/toolchain/run-target" "$config_binary" config new --name "$1" --endpoint "$2" --out "$3" >"$dir/config.log" 2>&1 ||
         { cat "$dir/config.log" >&2; die "keelson config new failed"; }
 }
 

@@ -16,7 +16,7 @@
 int state_fs_mount(const char *where, bool checked, struct err *err) MUST_CHECK;
 /* Runs e2fsck, with the backup superblocks if need be, until the file system is clean. */
 int state_fs_check(bool *ret_repaired, struct err *err) MUST_CHECK;
-/* Creates it on a partition of that size, as image/mkdisk does. Needs the system image. */
+/* Creates it on a partition of that size, as image/media/mkdisk does. Needs the system image. */
 int state_fs_create(const char *device, uint64_t size_bytes, struct err *err) MUST_CHECK;
 
 #endif

@@ -12,7 +12,7 @@
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
 
-/* image/root-files creates these mount points. */
+/* image/rootfs/root-files creates these mount points. */
 static const char *const directories[] = {
     "/etc",  "/var",  "/mnt",   "/opt",       "/srv",
     "/data", "/home", "/media", "/usr/local", "/usr/libexec",

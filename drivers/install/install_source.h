@@ -1,6 +1,6 @@
 /*
  * What an installer copies: its boot disk or, after booting from the ISO or the network, the files
- * that image/mkinstaller has put into its root file system.
+ * that image/media/mkinstaller has put into its root file system.
  */
 #ifndef DRIVERS_INSTALL_INSTALL_SOURCE_H
 #define DRIVERS_INSTALL_INSTALL_SOURCE_H

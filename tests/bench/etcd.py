@@ -34,7 +34,7 @@ def etcd_binary():
     path = os.path.join(host.BUILD, "tools", "etcd")
     if not os.path.exists(path):
         tmp = path + "-tmp"
-        subprocess.run([os.path.join(host.TOP, "image", "apt"), "deb", "etcd-server", tmp], check=True)
+        subprocess.run([os.path.join(host.TOP, "image/inputs/apt"), "deb", "etcd-server", tmp], check=True)
         shutil.copy(os.path.join(tmp, "usr", "bin", "etcd"), path)
         shutil.rmtree(tmp)
     return path

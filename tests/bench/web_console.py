@@ -55,7 +55,7 @@ CHURN = """return (async () => {
 
 def size_rows() -> Iterator[Row]:
     with tempfile.TemporaryDirectory() as directory:
-        subprocess.run([os.path.join(host.TOP, "image", "ui"), "bundle", directory], check=True)
+        subprocess.run([os.path.join(host.TOP, "image/toolchain/ui"), "bundle", directory], check=True)
         yield "all files, compressed", sum(len(gzip.compress(p.read_bytes(), 9)) for p in Path(directory).iterdir()) / 1000, "KB", 350
 
 

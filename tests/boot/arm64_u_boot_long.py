@@ -53,7 +53,7 @@ def boot(b: Board) -> None:
     kernel, = re.findall(r"^kernel=(.*)", b.read("config.txt"), re.M)
     assert "broadcom/bcm2711-rpi-4-b.dtb" in b.read(kernel) and "raspberrypi,4-model-b" in b.read("bcm2711-rpi-4-b.dtb")
     year, = re.findall(r"VC_BUILD_ID_TIME: \w+ +\d+ (\d+)", b.read("start4.elf"))
-    assert int(year) >= 2025 and b.read("fixup4.dat"), "see image/apt.preferences"
+    assert int(year) >= 2025 and b.read("fixup4.dat"), "see image/inputs/apt.preferences"
     b.boot(partitions=2)
 
 
@@ -95,7 +95,7 @@ def main() -> bool:
     known = {step.__name__: step for step in (slots.early_panic, slots.upgrade, bad_argument, slots.rollback, remove_secrets, reset)}
     chosen = [boot, *(known[name] for name in sys.argv[1:] or known)]
     arm64.make(IMAGE)
-    run(releases.TOP / "image/apt", "deb", "u-boot-qemu", U_BOOT, env={**os.environ, **arm64.ENV})
+    run(releases.TOP / "image/inputs/apt", "deb", "u-boot-qemu", U_BOOT, env={**os.environ, **arm64.ENV})
     b = Board("test-u-boot")
     try:
         if all(steps.attempt(step.__doc__, step, b) for step in chosen):

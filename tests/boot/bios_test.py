@@ -41,7 +41,7 @@ class Machine(Pc):
         (self.dir / "microcode").write_text(" microcode".ljust(512))
         (self.dir / "initrd").write_text("initrd.")
         for name in "old", "new":
-            run(releases.TOP / "image/mkuki", kernel, self.dir / "initrd", self.dir / "microcode", "1", self.dir / name,
+            run(releases.TOP / "image/boot/mkuki", kernel, self.dir / "initrd", self.dir / "microcode", "1", self.dir / name,
                 env={**os.environ, "CMDLINE": f"release={name}"})
         self.disk = self.flash("node", 512)
         run("sfdisk", "-q", "--relocate", "gpt-bak-std", self.disk.path)
@@ -86,7 +86,7 @@ def a_damaged_kernel_image_is_skipped(m: Machine) -> None:
 def the_stock_iso_starts_an_installed_node_unless_told_to_reinstall(m: Machine) -> None:
     iso = Disk(m.dir / "installer.iso")
     os.truncate(m.dir / "new", 33 * MIB)  # for FAT32
-    run(releases.TOP / "image/mkiso", m.build / "keelson.img", m.dir / "new", iso.path)
+    run(releases.TOP / "image/media/mkiso", m.build / "keelson.img", m.dir / "new", iso.path)
     stick, disk = f"-device qemu-xhci {iso.drive('usb-storage,bootindex=0')}", m.disk.drive("virtio-blk-pci")
     same(m.boots(stick, "ret"), "new keelson.bios=")
     assert "error" not in m.console(), m.console()

@@ -75,7 +75,7 @@ def prerequisites(device: Node, handles: dict[int, Node]) -> set[Node]:
 
 
 def check_rpi4(nodes: list[Node], drivers: dict[str, set[str]], shipped: dict[str, set[str]]) -> list[str]:
-    """What image/rpi4 relies on."""
+    """What image/media/rpi4 relies on."""
     named = {n.name: n.properties for n in nodes}
     # The firmware finds by these where to put the MAC address, and the DMA limits of the chip's revision.
     problems = [f"no alias {name}" for name in ("ethernet0", "emmc2bus", "pcie0") if name not in named["aliases"]]
@@ -92,7 +92,7 @@ def check_rpi4(nodes: list[Node], drivers: dict[str, set[str]], shipped: dict[st
 
 def fetch(directory: Path) -> Path:
     """Returns the module tree."""
-    apt = TOP / "image/apt"
+    apt = TOP / "image/inputs/apt"
     subprocess.run([apt, "update"], check=True)
     package = subprocess.check_output([apt, "depends", "linux-image-arm64"], text=True).split()[0]
     subprocess.run([apt, "deb", package, directory], check=True)

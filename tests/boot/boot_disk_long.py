@@ -154,7 +154,7 @@ STEPS = [the_second_of_two_copies_is_used_when_the_firmware_boots_it, two_copies
 
 if __name__ == "__main__":
     emulation.use_defaults_of_users()  # drivers are the subject
-    run(Path(cluster.TOP, "image/apt"), "deb", "grub-efi-amd64-bin", GRUB)  # before the network is left
+    run(Path(cluster.TOP, "image/inputs/apt"), "deb", "grub-efi-amd64-bin", GRUB)  # before the network is left
     machine = Pc(Path(cluster.BUILD, f"test-boot-disk-{os.getpid()}"))
     try:
         sys.exit(steps.run([step for step in STEPS if all(word in step.__name__ for word in sys.argv[1:])], machine))

@@ -18,7 +18,7 @@ KEELSON = os.path.abspath(os.environ.get("KEELSON", "build/keelson"))
 
 
 def start_node(g: DebianGuest) -> None:
-    command(f"{cluster.TOP}/image/install", KEELSON, os.environ.get("KEELSON_DEPS", f"{cluster.TOP}/build/deps"), g.root, "/usr", "/etc")
+    command(f"{cluster.TOP}/image/package/install", KEELSON, os.environ.get("KEELSON_DEPS", f"{cluster.TOP}/build/deps"), g.root, "/usr", "/etc")
     g.write("etc/containerd/config.toml", 'version = 2\ndisabled_plugins = ["io.containerd.grpc.v1.cri"]\n')
     g.write("etc/keelson/keelson.yaml", "pods: {pod_pids_limit: 321}\n")
     g.boot("cgroup_disable=memory")

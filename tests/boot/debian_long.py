@@ -40,7 +40,7 @@ def kubectl(g: DebianGuest, *arguments: str) -> str:
 
 
 def debian_boots_with_systemd_and_cgroup_v2(g: DebianGuest) -> None:
-    command(f"{cluster.TOP}/image/install", KEELSON, os.environ.get("KEELSON_DEPS", f"{cluster.TOP}/build/deps"), g.root, "/usr", "/etc")
+    command(f"{cluster.TOP}/image/package/install", KEELSON, os.environ.get("KEELSON_DEPS", f"{cluster.TOP}/build/deps"), g.root, "/usr", "/etc")
     g.write("etc/containerd/config.toml", 'version = 2\ndisabled_plugins = ["io.containerd.grpc.v1.cri"]\n')
     g.write("opt/no-tmp", PROFILE)
     g.write("var/lib/keelson/apparmor/from-file", PROFILE.replace("no-tmp", "from-file"))

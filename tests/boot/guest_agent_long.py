@@ -31,7 +31,7 @@ def make_image(work: Path) -> None:
     minimal_host.make_root(work / "root", "amd64", Path(cluster.TOP, "build/deps"), "qemu-guest-agent", "dash")
     for unused in "usr/share", "usr/lib/x86_64-linux-gnu/gconv":
         shutil.rmtree(work / "root" / unused)
-    run(Path(cluster.TOP, "image/mkoci"), work / "root", IMAGE, work / "agent.tar")
+    run(Path(cluster.TOP, "image/oci/mkoci"), work / "root", IMAGE, work / "agent.tar")
 
 
 class Machine(Pc):

@@ -99,11 +99,11 @@ def the_disk_is_sound_and_has_its_own_guids_and_configuration(m: Machine) -> Non
 
 
 def installer_initramfs(m: Pc) -> Path:
-    """That of image/mkinstaller, but not compressed."""
-    run(Path(cluster.TOP, "image/disk-files"), m.build / "keelson.img", m.dir / "root/installer")
+    """That of image/media/mkinstaller, but not compressed."""
+    run(Path(cluster.TOP, "image/media/disk-files"), m.build / "keelson.img", m.dir / "root/installer")
     with (m.dir / "installer.cpio").open("wb") as out:
         subprocess.run(["cat", emulation.initramfs(m.build)], stdout=out, check=True)
-        subprocess.run([Path(cluster.TOP, "image/mkcpio"), m.dir / "root"], stdout=out, check=True)
+        subprocess.run([Path(cluster.TOP, "image/rootfs/mkcpio"), m.dir / "root"], stdout=out, check=True)
     return m.dir / "installer.cpio"
 
 

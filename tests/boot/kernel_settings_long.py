@@ -36,7 +36,7 @@ def make_tools() -> None:
         (root / name[1:]).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(debian / run("chroot", debian, "busybox", "realpath", name).strip()[1:], root / name[1:])
     (root / "bin/sh").symlink_to("busybox")
-    run(Path(cluster.TOP, "image/mkoci"), root, "local.test/tools:1", WORK / "tools.tar")
+    run(Path(cluster.TOP, "image/oci/mkoci"), root, "local.test/tools:1", WORK / "tools.tar")
 
 
 class Machine(Pc):

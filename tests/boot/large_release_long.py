@@ -44,7 +44,7 @@ def files(n: slots.Node, partition: str) -> str:
 
 def archive_of(n: slots.Node, tree: Path, build: Path) -> tuple[Path, str]:
     version = run(build / "initramfs/init", "version").split()[1]
-    run(tree / "image/mkrelease", build / "keelson.efi", build / "system", version, n.releases.key, n.dir / f"{version}.tar")
+    run(tree / "image/release/mkrelease", build / "keelson.efi", build / "system", version, n.releases.key, n.dir / f"{version}.tar")
     return n.dir / f"{version}.tar", version
 
 
@@ -105,7 +105,7 @@ def large_esp(n: slots.Node) -> None:
     """an image with ESP_MIB=128 needs no KEELSON-BOOT, and trusts only the key of config new"""
     n.unplug()
     run("mcopy", "-i", f"{releases.BUILD}/keelson.img@@1M", "::EFI/BOOT/BOOTX64.EFI", n.dir / "loader.efi")
-    run("env", "ESP_MIB=128", releases.TOP / "image/mkdisk", n.dir / "loader.efi", releases.BUILD / "keelson.efi",
+    run("env", "ESP_MIB=128", releases.TOP / "image/media/mkdisk", n.dir / "loader.efi", releases.BUILD / "keelson.efi",
         releases.BUILD / "system", releases.current(), n.disk.path)
     run(releases.BUILD / "keelson", "config", "new", "--image", n.disk.path, "--name", "node1", "--endpoint", f"127.0.0.1:{n.port}",
         "--out", "owner", cwd=n.dir)

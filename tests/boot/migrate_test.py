@@ -40,7 +40,7 @@ class Machine(released_disk_test.Machine):
         self.old = self.dir / "old.efi"
         filler = self.dir / "filler"
         filler.write_text("never booted\n")
-        run(releases.TOP / "image/mkuki", releases.KERNEL, filler, filler, "0.1.0", self.old)
+        run(releases.TOP / "image/boot/mkuki", releases.KERNEL, filler, filler, "0.1.0", self.old)
         run("mcopy", "-o", "-i", f"{self.disk.path}@@1M", self.old, "::/EFI/BOOT/BOOTX64.EFI")
         self.shell = pages.Shell(str(self.dir))
         self.shell.run(PAGE, "Prepare")

@@ -11,7 +11,7 @@ import cluster
 import first_app
 from pc import run
 
-APT = Path(cluster.TOP, "image/apt")
+APT = Path(cluster.TOP, "image/inputs/apt")
 EARLY = """#!/busybox sh
 /busybox mount -t devtmpfs dev /dev
 for module in /*.ko; do /busybox insmod $module; done
@@ -52,7 +52,7 @@ def make_first_app(root: Path, arch: str, deps: Path) -> Path:
 
 
 def make_bootable(root: Path, kernel: Path, script: str) -> tuple[Path, Path]:
-    """A virtio disk whose PID 1 is the script, and the initramfs that mounts it. kernel is image/kernel's directory."""
+    """A virtio disk whose PID 1 is the script, and the initramfs that mounts it. kernel is image/inputs/kernel's directory."""
     release = (kernel / "release").read_text().strip()
     early, disk, initramfs = (root.with_suffix(suffix) for suffix in (".early", ".img", ".cpio"))
     shutil.copytree(kernel / "modules", root / "lib/modules" / release, symlinks=True)
@@ -65,6 +65,6 @@ def make_bootable(root: Path, kernel: Path, script: str) -> tuple[Path, Path]:
     for path, text in (early / "init", EARLY), (root / "init", INIT + script):
         path.write_text(text)
         path.chmod(0o755)
-    initramfs.write_bytes(subprocess.check_output([Path(cluster.TOP, "image/mkcpio"), early]))
+    initramfs.write_bytes(subprocess.check_output([Path(cluster.TOP, "image/rootfs/mkcpio"), early]))
     run("mke2fs", "-q", "-t", "ext4", "-d", root, disk, "4G")
     return disk, initramfs

@@ -40,14 +40,14 @@ def make_image() -> None:
     shutil.rmtree(WORK, ignore_errors=True)
     for arch in NODES.values():
         env, root = {**os.environ, **(arm64.ENV if arch == "arm64" else {})}, WORK / arch
-        run(TOP / "image/apt", "deb", "busybox-static", root, env=env)
+        run(TOP / "image/inputs/apt", "deb", "busybox-static", root, env=env)
         (root / "www").mkdir()
         (root / "www/index.html").write_text(arch)
         run("clang-19", "--target=armv7-linux-gnueabi", "-c", TOP / "tests/boot/arm32_calls.s", "-o", WORK / "arm32.o")
         run("aarch64-linux-gnu-ld", "-m", "armelf_linux_eabi", WORK / "arm32.o", "-o", root / "arm32")
-        run(TOP / "image/mkoci", root, "web:1", WORK / f"{arch}.tar", env=env)
-    run(TOP / "image/mkindex", "web:1", WORK / "web.tar", WORK / "amd64.tar", WORK / "arm64.tar")
-    run(TOP / "image/mkindex", first_app.IMAGE, WORK / "app.tar", first_app.make_image(WORK / "app-amd64.tar"),
+        run(TOP / "image/oci/mkoci", root, "web:1", WORK / f"{arch}.tar", env=env)
+    run(TOP / "image/oci/mkindex", "web:1", WORK / "web.tar", WORK / "amd64.tar", WORK / "arm64.tar")
+    run(TOP / "image/oci/mkindex", first_app.IMAGE, WORK / "app.tar", first_app.make_image(WORK / "app-amd64.tar"),
         minimal_host.make_first_app(WORK / "app-arm64", "arm64", arm64.DEPS))
 
 
@@ -150,7 +150,7 @@ class Mixed:
 
     def registry(self) -> None:
         version = releases.newer(2)
-        run(TOP / "image/mkindex", f"localhost/keelson-release:{version}", WORK / "multiarch.tar", *self.make_releases(version))
+        run(TOP / "image/oci/mkindex", f"localhost/keelson-release:{version}", WORK / "multiarch.tar", *self.make_releases(version))
         self.push(WORK / "multiarch.tar", f"keelson:{version}")
         self.shell.env["REGISTRY"] = self.cluster.registry
         self.upgrade(1)

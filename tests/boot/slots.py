@@ -147,7 +147,7 @@ def refusals(n: Node) -> None:
     n.send(archive)
     os.truncate(archive, 9000)
     assert "failed to load the image archive" in releases.upload(n.kubeconfig, "node1", archive).stderr
-    run(releases.TOP / "image/mkoci", n.dir / "stranger", "localhost/other:1", archive)
+    run(releases.TOP / "image/oci/mkoci", n.dir / "stranger", "localhost/other:1", archive)
     assert "not a Keelson release" in releases.upload(n.kubeconfig, "node1", archive).stderr
     n.request(version)
     n.reaches("Refused", "not on this node")

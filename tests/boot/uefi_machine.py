@@ -22,10 +22,10 @@ def make_media(directory: Path, kind: str) -> Path:
     disk, installer = Path(cluster.BUILD, "keelson.img"), directory / f"keelson-{kind}.efi"
     for stale in installer, directory / "keelson.iso":  # links into the build
         stale.unlink(missing_ok=True)
-    run(Path(cluster.TOP, "image/mkinstaller"), kind, disk, installer)
+    run(Path(cluster.TOP, "image/media/mkinstaller"), kind, disk, installer)
     if kind == "netboot":
         return installer
-    run(Path(cluster.TOP, "image/mkiso"), disk, installer, directory / "keelson.iso")
+    run(Path(cluster.TOP, "image/media/mkiso"), disk, installer, directory / "keelson.iso")
     return directory / "keelson.iso"
 
 

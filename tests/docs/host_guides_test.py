@@ -51,7 +51,7 @@ def each_loaded_image_wakes_a_pod_that_waits(site: Site) -> None:
     root.mkdir()
     (root / "file").touch()
     archive = site.shell.dir / "tiny.tar"
-    subprocess.run([pages.TOP / "image/mkoci", root, "images.test/tiny:1", archive], check=True)
+    subprocess.run([pages.TOP / "image/oci/mkoci", root, "images.test/tiny:1", archive], check=True)
     spec = first_app.pod_spec()
     spec["containers"][0]["image"] = "images.test/absent:1"
     with site.logged_in("node2") as api:

@@ -1,6 +1,6 @@
 # Sources that are linked into a fuzz target besides its own. UNIT_LIB is the Makefile's list of unit test fixtures.
 fixtures_bgp_session_fuzz := tests/unit/node/bgp/router.c
-fixtures_spend_try_fuzz := image/rpi4/spend_try.c
+fixtures_spend_try_fuzz := image/media/rpi4/spend_try.c
 fixtures_cri_fuzz := $(filter tests/unit/node/kubelet/%,$(UNIT_LIB))
 
 FUZZ_SIMULATION := tests/fuzz/simulation.c tests/sim/world/streams.c tests/fuzz/random.c

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""image/fetch and image/update-lock, with a signed Debian mirror, a snapshot archive and an npm registry on loopback."""
+"""image/inputs/fetch and image/inputs/update-lock, with a signed Debian mirror, a snapshot archive and an npm registry on loopback."""
 
 import base64
 import email.utils
@@ -108,7 +108,7 @@ class World:
         variables.update(MIRROR=f"{self.url}/debian", SECURITY_MIRROR=f"{self.url}/debian", KEYRING=f"{self.dir}/keyring.gpg")
         env = {"PATH": os.environ["PATH"], "APT_CONFIG": f"{self.dir}/apt.conf", **{f"KEELSON_{k}": v for k, v in variables.items()}}
         env.update(HOME=str(self.dir), npm_config_registry=self.url, npm_config_cache=f"{self.dir}/npm-cache", npm_config_noproxy="127.0.0.1")
-        result = subprocess.run(f"image/{command}".split(), cwd=self.dir, env=env, capture_output=True, text=True)
+        result = subprocess.run(f"image/{'toolchain' if command.startswith('ui ') else 'inputs'}/{command}".split(), cwd=self.dir, env=env, capture_output=True, text=True)
         assert bool(result.returncode) == fails and "Traceback" not in result.stderr, f"{command}: {result.stderr}"
         return result.stdout + result.stderr
 

@@ -20,7 +20,7 @@ def key_pair(directory: Path, algorithm: str, *options: str) -> tuple[Path, Path
 
 
 def release_keys(*files: "Path | str") -> "subprocess.CompletedProcess[str]":
-    return subprocess.run([TOP / "image/release-keys", KEELSON, *files], capture_output=True, text=True)
+    return subprocess.run([TOP / "image/release/release-keys", KEELSON, *files], capture_output=True, text=True)
 
 
 def usable_keys_are_printed(directory: Path) -> None:

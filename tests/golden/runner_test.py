@@ -188,7 +188,7 @@ def a_budget_leaves_out_what_would_not_fit() -> None:
 def make_help_lists_targets_that_exist() -> None:
     text = subprocess.check_output(["make", "-s", "-C", TOP, f"BUILD={Path('build').resolve()}", "help"], text=True)
     listed = set(re.findall(r"^make (\S+)", text, re.MULTILINE))
-    rules = "".join(path.read_text() for path in (TOP / "Makefile", *TOP.glob("image/*.mk")))
+    rules = "".join(path.read_text() for path in (TOP / "Makefile", *TOP.glob("image/*/*.mk")))
     defined = set(" ".join(re.findall(r"^([a-z -]+):", rules, re.MULTILINE)).split())
     assert {"test", "image", "coverage"} <= listed <= defined, f"{listed}; without a rule: {listed - defined}"
 

@@ -23,7 +23,7 @@ def make(*goals: str | Path) -> None:
     with (BUILD / ".test-lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         subprocess.run([TOP / "image/prerequisites", "run"], env={**env, "ARCH": "arm64"}, check=True)
-        jobs = subprocess.check_output(TOP / "image/cores", text=True).strip()
+        jobs = subprocess.check_output(TOP / "image/toolchain/cores", text=True).strip()
         result = subprocess.run(["make", f"-j{jobs}", "ARCH=arm64", f"BUILD={spelled(BUILD)}", f"DEPS={spelled(DEPS)}", *map(spelled, goals)],
                                 cwd=TOP, env=env, capture_output=True, text=True)
     assert result.returncode == 0, result.stderr[-1400:]

@@ -12,5 +12,5 @@ def make(path: str) -> None:
         part = Path(directory, "part")
         for suffix in "", ".img", ".verity":
             part.with_suffix(suffix).write_text("0" * 64 + " 1\n" if suffix == ".verity" else CONTENT)
-        subprocess.run([Path(__file__).resolve().parents[2] / "image/mkdisk", part, part, part, "1", path], check=True,
+        subprocess.run([Path(__file__).resolve().parents[2] / "image/media/mkdisk", part, part, part, "1", path], check=True,
                        stdout=subprocess.DEVNULL)

@@ -40,7 +40,7 @@ def make_image(archive: Path, root: Path | None = None, arch: str = "amd64") -> 
             for path in BUSYBOX, "/usr/bin/openssl", *libraries:
                 os.makedirs(own + os.path.dirname(path), exist_ok=True)
                 shutil.copy(path, own + path)
-        subprocess.run([emulation.TOP / "image/mkoci", root or own, IMAGE, archive], check=True, env={**os.environ, "ARCH": arch})
+        subprocess.run([emulation.TOP / "image/oci/mkoci", root or own, IMAGE, archive], check=True, env={**os.environ, "ARCH": arch})
     return archive
 
 

@@ -20,7 +20,7 @@ BUILD = Path(os.environ.get("BUILD", TOP / "build")).resolve()
 KERNEL = Path(os.environ.get("KEELSON_DEPS", TOP / "build/deps")) / ("kernel-" + os.environ.get("KERNEL", "debian"))
 VERSION_BYTES = 64  # core/lib/base/version.h
 KERNEL_MAX_BYTES = 46 << 20  # core/lib/release/manifest.h
-BIOS_SECTION_BYTES = 256 << 10  # image/uki.sh
+BIOS_SECTION_BYTES = 256 << 10  # image/boot/uki.sh
 UNUSED_MODULES = ("drivers/gpu drivers/net/ethernet drivers/net/usb drivers/scsi drivers/usb arch/x86/kvm "
                   "fs/ceph fs/nfs fs/smb fs/xfs net/ceph net/sctp net/sunrpc").split()
 
@@ -105,17 +105,17 @@ class Releases:
             (root / "fault/init").write_text(INIT % COMMANDS[fault])
             (root / "fault/init").chmod(0o755)
         (work / "empty").mkdir()
-        packed = run("zstd", "-q", "-3", input=run(TOP / "image/mkcpio", root if runs else work / "empty"))
+        packed = run("zstd", "-q", "-3", input=run(TOP / "image/rootfs/mkcpio", root if runs else work / "empty"))
         (work / "initrd").write_bytes((self.build / "boot.cpio.zst").read_bytes() + packed if runs else packed)
         if kernel_bytes:  # Linux skips zeros between archives
             parts = [work / "initrd", self.kernel / "vmlinuz", self.kernel / "linux.efi.stub", *[self.build / "microcode.cpio"] * microcode]
             with (work / "initrd").open("ab") as initrd:
                 initrd.write(bytes(kernel_bytes - sum(part.stat().st_size for part in parts) - BIOS_SECTION_BYTES - 8192))
-        (work / "empty.cpio").write_bytes(run(TOP / "image/mkcpio", work / "empty"))
-        run(TOP / "image/mkuki", self.kernel, work / "initrd", self.build / "microcode.cpio" if microcode else work / "empty.cpio",
+        (work / "empty.cpio").write_bytes(run(TOP / "image/rootfs/mkcpio", work / "empty"))
+        run(TOP / "image/boot/mkuki", self.kernel, work / "initrd", self.build / "microcode.cpio" if microcode else work / "empty.cpio",
             version, work / "kernel.efi", env={**self.env, "CMDLINE": ARGUMENTS[fault] if fault else ""})
         archive = self.directory / f"keelson-{version}.tar"
-        run(TOP / "image/mkrelease", work / "kernel.efi", work / "system", version, self.key, archive, env=self.env)
+        run(TOP / "image/release/mkrelease", work / "kernel.efi", work / "system", version, self.key, archive, env=self.env)
         shutil.rmtree(work)
         return archive
 
@@ -129,7 +129,7 @@ class Releases:
         (work / "system.img").write_bytes(os.urandom(8192))
         (work / "system.verity").write_text(os.urandom(32).hex() + " 1\n")
         archive, files = self.directory / f"keelson-{version}.tar", work / "files"
-        run(TOP / "image/mkrelease", work / "kernel.efi", work / "system", version, self.key, archive, env=self.env)
+        run(TOP / "image/release/mkrelease", work / "kernel.efi", work / "system", version, self.key, archive, env=self.env)
         files.mkdir()
         with tarfile.open(archive) as outer:
             layer = outer.extractfile(max(outer.getmembers(), key=lambda m: m.size))
@@ -143,12 +143,12 @@ class Releases:
         if signed:
             run("openssl", "pkeyutl", "-sign", "-rawin", "-inkey", key or self.key, "-in", files / "release.json",
                 "-out", files / "release.sig")
-        run(TOP / "image/mkoci", files, f"localhost/keelson-release:{version}", archive, env=self.env)
+        run(TOP / "image/oci/mkoci", files, f"localhost/keelson-release:{version}", archive, env=self.env)
         shutil.rmtree(work)
         return archive
 
     def _set_version(self, binary: Path, version: str) -> None:
-        built = run(TOP / "image/run-target", binary, "version", env=self.env).decode().split()[1]
+        built = run(TOP / "image/toolchain/run-target", binary, "version", env=self.env).decode().split()[1]
         old, new = (v.encode().ljust(VERSION_BYTES, b"\0") for v in (built, version))
         content = binary.read_bytes()
         assert content.count(old) == 1 and len(new) == VERSION_BYTES, "the binary must hold its version once"

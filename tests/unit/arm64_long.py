@@ -53,7 +53,7 @@ def fetch_qemu() -> None:
     if not QEMU.exists():
         QEMU.parent.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(dir=QEMU.parent) as package:
-            subprocess.run([arm64.TOP / "image/apt", "deb", "qemu-user", package], check=True)
+            subprocess.run([arm64.TOP / "image/inputs/apt", "deb", "qemu-user", package], check=True)
             os.rename(f"{package}/usr/bin/{QEMU.name}", QEMU)
 
 

@@ -42,7 +42,7 @@ static const char *const data_entries[] = {"admin.kubeconfig",
 static const char *const profile_directories[] = {"seccomp", "apparmor"};
 /* These identify a data directory, so they go last. */
 static const char *const last_entries[] = {"store", "keys", "pods", "node"};
-/* What image/install puts below the prefix. */
+/* What image/package/install puts below the prefix. */
 static const char *const installed_files[] = {
     UNIT_BELOW_PREFIX,    "/share/man/man1/keelson.1.gz", "/share/man/man1/kubectl-keelson.1.gz",
     "/share/doc/keelson", "/bin/kubectl-keelson",         "/bin/keelson"};

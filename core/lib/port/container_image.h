@@ -1,4 +1,4 @@
-/* Files in the container image (image/mkcontainer). */
+/* Files in the container image (image/oci/mkcontainer). */
 #ifndef PORT_CONTAINER_IMAGE_H
 #define PORT_CONTAINER_IMAGE_H
 

@@ -9,7 +9,7 @@
 #include "lib/base/str.h"
 #include "lib/base/version.h"
 
-/* The stored formats that this release can read, and the newest that it writes. image/mkrelease
+/* The stored formats that this release can read, and the newest that it writes. image/release/mkrelease
  * copies these lines into the manifest. */
 #define RELEASE_FORMAT_READS_MIN 1
 #define RELEASE_FORMAT_READS_MAX 4

@@ -1,5 +1,5 @@
 /*
- * The slots on a legacy BIOS. See slots_int.h. GRUB (image/grub.cfg) chooses among the same names
+ * The slots on a legacy BIOS. See slots_int.h. GRUB (image/boot/grub.cfg) chooses among the same names
  * as systemd-boot, but cannot rename a file. It counts a try by writing the ARMED name into a
  * record of one sector, and skips the name that it finds there. slots_settle renames the slot.
  */
@@ -7,7 +7,7 @@
 
 #define RECORD_PATH "loader/bios/tried"
 
-enum { RECORD_BYTES = 512, DESCRIPTION_AT = 256 << 10 /* image/uki.sh */ };
+enum { RECORD_BYTES = 512, DESCRIPTION_AT = 256 << 10 /* image/boot/uki.sh */ };
 
 int slots_bios_check_kernel(struct str kernel, struct err *err)
 {

@@ -7,7 +7,7 @@
  *   EFI/Linux/keelson-GENERATION-VERSION.efi     none; always in the boot menu
  *
  * It ignores an entry whose kernel image is missing, so a rename of the image switches entries
- * atomically. Each entry is also a GRUB environment block, from which image/grub.cfg reads
+ * atomically. Each entry is also a GRUB environment block, from which image/boot/grub.cfg reads
  * `arguments`.
  */
 #include <strings.h>
@@ -41,7 +41,7 @@ int slot_entries_find(const struct slots *s, struct slot *slot, struct err *err)
 {
     CLEANUP_BUF struct buf names;
     const struct slot_path armed = entry_path(slot, ARMED_ENDING);
-    const struct slot_path spent = entry_path(slot, ".2+0"); /* also without -1: image/rpi4 */
+    const struct slot_path spent = entry_path(slot, ".2+0"); /* also without -1: image/media/rpi4 */
     buf_init(&names, LISTING_BYTES);
     const int rc = slot->volume.disk ? fat_list(&slot->volume, ENTRY_DIRECTORY, &names, err) : 0;
     if (rc < 0)
@@ -99,7 +99,7 @@ int slot_entry_init(const struct slots *s, const struct slot *slot, const char *
     return 0;
 }
 
-/* The sort key and the version are those of every kernel image (image/mkuki). */
+/* The sort key and the version are those of every kernel image (image/boot/mkuki). */
 int slot_entry_write(const struct slots *s, const struct slot *slot, const struct slot_entry *e,
                      enum slot_state state, struct err *err)
 {

@@ -3,7 +3,7 @@
  *
  * The ESP of an installed node cannot grow, and KEELSON-BOOT has room to spare. So an image that is
  * too large for slot a is split: its head is on the ESP, its tail on KEELSON-BOOT, and the slot's
- * own file is the chainloader (image/chainloader), which joins and starts them.
+ * own file is the chainloader (image/boot/chainloader), which joins and starts them.
  *
  *   1. The slot's file is written last and removed first: while it exists, its parts are complete.
  *   2. The slot is split exactly if there is a head.

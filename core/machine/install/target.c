@@ -123,7 +123,7 @@ int target_begin(const struct gpt_disk *disk, const struct target_layout *layout
     return layout->boot.first ? volume_format(disk, &layout->boot, VOLUME_BOOT_LABEL, err) : 0;
 }
 
-/* As image/bios.sh does. The boot code goes to `first`, the disk's future first sector. */
+/* As image/boot/bios.sh does. The boot code goes to `first`, the disk's future first sector. */
 static int write_bios_loader(const struct gpt_disk *disk, const struct target_layout *layout,
                              uint8_t *first, struct err *err)
 {

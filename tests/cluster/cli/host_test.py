@@ -60,7 +60,7 @@ class Host(BootedRoot):
                          input=json.dumps(document))
 
     def install(self) -> None:
-        output_of(TOP / "image/install", KEELSON, os.environ.get("KEELSON_DEPS", TOP / "build/deps"), self.root, "/usr/local", "/etc")
+        output_of(TOP / "image/package/install", KEELSON, os.environ.get("KEELSON_DEPS", TOP / "build/deps"), self.root, "/usr/local", "/etc")
 
     def start_service(self) -> None:
         self.run("systemctl", "daemon-reload")

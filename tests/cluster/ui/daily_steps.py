@@ -183,7 +183,7 @@ def a_cron_job_is_run_suspended_and_resumed(shop: Shop, page: Page) -> None:
 
 def a_disk_shows_what_fills_it_and_an_unused_image_is_removed(shop: Shop, page: Page) -> None:
     shop.k("exec", "db-0", "--", "sh", "-c", "seq 1500000 >/data/large")
-    shop.shell.script("mkdir spare; echo x >spare/x; image/mkoci spare demo/spare:1 spare.tar; keelson image load spare.tar")
+    shop.shell.script("mkdir spare; echo x >spare/x; image/oci/mkoci spare demo/spare:1 spare.tar; keelson image load spare.tar")
     page.go("object/-/Node/-/node2/disk")
     page.row("volume", "10.4 MiB", "shop/data-db-0")
     page.row("log", "shop/db-0")

@@ -89,7 +89,7 @@ def an_ordinary_archive_replaces_a_volume_and_a_truncated_one_does_not(shop: Sho
 
 
 def an_image_is_loaded_into_all_nodes(shop: Shop, page: Page) -> None:
-    shop.shell.script("mkdir new; echo x >new/x; image/mkoci new demo/new:1 new.tar")
+    shop.shell.script("mkdir new; echo x >new/x; image/oci/mkoci new demo/new:1 new.tar")
     page.go("nodes")
     page.click("Load an image")
     page.upload(shop.shell.dir / "new/x")

@@ -13,7 +13,7 @@ from page import Page
 from pods import same
 from shop import Shop
 
-sys.path.append(str(pages.TOP / "image"))
+sys.path.append(str(pages.TOP / "image/inputs"))
 import npm  # noqa: E402
 
 NOW = datetime.datetime(2030, 6, 15, tzinfo=datetime.timezone.utc)

@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "lib/base/assert.h"
-#include "image/rpi4/spend_try.h"
+#include "image/media/rpi4/spend_try.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

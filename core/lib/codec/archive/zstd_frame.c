@@ -7,7 +7,7 @@
 
 #include "lib/base/mem.h"
 
-enum { LEVEL = 3 }; /* image/deps.mk leaves out the levels above 4 */
+enum { LEVEL = 3 }; /* image/libraries/deps.mk leaves out the levels above 4 */
 
 static void *allocate(void *ctx, size_t size)
 {

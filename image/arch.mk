@@ -1,9 +1,0 @@
-# Included by the makefiles: the compiler for ARCH. image/arch.sh has the architecture's names.
-export ARCH ?= amd64
-arch = $(shell ARCH=$(ARCH) && . image/arch.sh && echo "$$arch_$(1)")
-TRIPLET := $(or $(call arch,triplet),$(error unknown ARCH))
-# As uname -m prints it.
-MACHINE := $(firstword $(subst -, ,$(TRIPLET)))
-# The prefix of gcc and binutils; empty if this machine has the same architecture.
-CROSS := $(if $(filter $(MACHINE),$(shell uname -m)),,$(TRIPLET)-)
-GCC_INCLUDE := $(shell $(CROSS)gcc -print-file-name=include 2>/dev/null)
