@@ -1,5 +1,6 @@
 /*
- * What GRUB (image/boot/grub.cfg) tells on the kernel's command line when it boots on a legacy BIOS:
+ * What GRUB (image/boot/grub.cfg) tells on the kernel's command line when it boots on a legacy
+ * BIOS:
  *
  *   keelson.bios=GUID     the ESP of the boot disk; empty for the ISO
  *   keelson.bios_trial    the kernel image has a boot counter

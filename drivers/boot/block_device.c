@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "kernel-glue/boot/disks.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 
 enum { BUSY_TRIES = 500, BUSY_PAUSE_US = 10000, NAME_MAX_BYTES = BLOCK_PATH - 8 };

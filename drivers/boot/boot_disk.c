@@ -8,8 +8,6 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "lib/base/log.h"
-#include "lib/base/str_buffer.h"
 #include "drivers/boot/bios_boot.h"
 #include "drivers/boot/device_links.h"
 #include "drivers/boot/disk_layout.h"
@@ -17,6 +15,8 @@
 #include "drivers/boot/sysfs.h"
 #include "kernel-glue/boot/boot_guard.h"
 #include "kernel-glue/boot/uevent.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 
 #define UNREADABLE "unreadable"
 

@@ -4,12 +4,12 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "lib/base/log.h"
-#include "lib/base/str_buffer.h"
-#include "lib/codec/fault_text.h"
 #include "drivers/boot/sysfs.h"
 #include "drivers/boot/tool.h"
 #include "kernel-glue/boot/disks.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/fault_text.h"
 #include "lib/port/file.h"
 
 #define STORED_PANICS "/state/journal/boot-*.panic" /* see kube/logs/log_files.h */

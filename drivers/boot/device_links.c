@@ -8,7 +8,6 @@
 #include <sys/file.h>
 #include <unistd.h>
 
-#include "lib/base/map.h"
 #include "drivers/boot/device_names.h"
 #include "drivers/boot/disk_layout.h"
 #include "drivers/boot/sysfs.h"
@@ -16,6 +15,7 @@
 #include "drivers/boot/tool.h"
 #include "drivers/boot/udev_data.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/map.h"
 #include "lib/port/file.h"
 
 enum { ARENA_BYTES = 64 << 20, RECORD_BYTES = 64 << 10 };

@@ -6,10 +6,10 @@
 #include <sys/file.h>
 #include <unistd.h>
 
+#include "kernel-glue/boot/disks.h"
 #include "lib/base/log.h"
 #include "lib/base/mem.h"
 #include "lib/codec/backup_partition.h"
-#include "kernel-glue/boot/disks.h"
 #include "lib/port/crypto.h"
 #include "lib/port/file.h"
 

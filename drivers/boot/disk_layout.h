@@ -6,8 +6,8 @@
  *   KEELSON-BOOT   64 MiB, FAT32    the second kernel image of an A/B upgrade (type XBOOTLDR)
  *
  * A flashed image has the first two. KEELSON-BOOT is at the disk's end. An ESP of 128 MiB
- * or more takes its place. KEELSON-BACKUP (lib/codec/backup_partition.h) lies behind all of them until
- * it is restored; the next boot reclaims its space. Every change survives a power cut and is
+ * or more takes its place. KEELSON-BACKUP (lib/codec/backup_partition.h) lies behind all of them
+ * until it is restored; the next boot reclaims its space. Every change survives a power cut and is
  * completed at the next boot.
  */
 #ifndef DRIVERS_BOOT_DISK_LAYOUT_H

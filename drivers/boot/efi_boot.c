@@ -5,11 +5,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "drivers/boot/sysfs.h"
+#include "kernel-glue/boot/disks.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/little_endian.h"
-#include "drivers/boot/sysfs.h"
-#include "kernel-glue/boot/disks.h"
 #include "lib/port/file.h"
 
 #define VARIABLES "/sys/firmware/efi/efivars"

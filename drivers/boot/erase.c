@@ -9,9 +9,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/boot/disks.h"
+#include "lib/base/str_buffer.h"
 
 enum { OVERWRITE_MAX_BYTES = 1024 * 1024 };
 

@@ -14,13 +14,13 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "lib/base/log.h"
-#include "lib/codec/ext4.h"
-#include "lib/codec/little_endian.h"
 #include "drivers/boot/system_image.h"
 #include "drivers/boot/tool.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/boot/disks.h"
+#include "lib/base/log.h"
+#include "lib/codec/ext4.h"
+#include "lib/codec/little_endian.h"
 
 #define MARK_MAGIC     "KEELFSCK"
 #define MARK_ATTRIBUTE "user.keelson.repair"

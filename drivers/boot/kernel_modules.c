@@ -1,11 +1,11 @@
 /* kernel.modules, kernel.blocked_modules and kernel.module_options. See kernel_settings.h. */
 #include <sys/stat.h>
 
-#include "lib/base/log.h"
-#include "lib/base/str_buffer.h"
 #include "drivers/boot/kernel_settings_int.h"
 #include "drivers/boot/modules.h"
 #include "drivers/boot/sysfs.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 #include "lib/port/kernel_names.h"
 

@@ -1,10 +1,10 @@
 /* kernel.offloads. See kernel_settings.h. */
 #include <net/if.h>
 
-#include "lib/base/str_buffer.h"
 #include "drivers/boot/kernel_settings_int.h"
 #include "drivers/boot/sysfs.h"
 #include "kernel-glue/boot/offloads.h"
+#include "lib/base/str_buffer.h"
 
 struct request {
     uint64_t mask, bits;

@@ -1,6 +1,6 @@
 /* See kernel_settings.h. */
-#include "lib/base/str_buffer.h"
 #include "drivers/boot/kernel_settings_int.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 
 #define PREVIOUS_FILE "/run/keelson-kernel-previous"

@@ -1,6 +1,6 @@
 /* kernel.sysctls. See kernel_settings.h. */
-#include "lib/base/log.h"
 #include "drivers/boot/kernel_settings_int.h"
+#include "lib/base/log.h"
 #include "lib/port/file.h"
 #include "lib/port/kernel_names.h"
 

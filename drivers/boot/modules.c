@@ -11,10 +11,10 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
-#include "lib/base/map.h"
-#include "lib/base/str_buffer.h"
 #include "drivers/boot/sysfs.h"
 #include "drivers/boot/tool.h"
+#include "lib/base/map.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 #include "lib/port/kernel_names.h"
 

@@ -11,14 +11,14 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "lib/base/log.h"
-#include "lib/codec/ext4.h"
-#include "lib/codec/little_endian.h"
 #include "drivers/boot/disk_layout.h"
 #include "drivers/boot/ext4_tools.h"
 #include "drivers/boot/modules.h"
 #include "drivers/boot/tool.h"
 #include "kernel-glue/boot/disks.h"
+#include "lib/base/log.h"
+#include "lib/codec/ext4.h"
+#include "lib/codec/little_endian.h"
 #include "lib/port/file.h"
 
 #define PENDING_LOG "/run/" EXT4_REPAIR_LOG /* until the partition is mounted */

@@ -8,13 +8,13 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "lib/base/log.h"
-#include "lib/base/str_buffer.h"
 #include "drivers/boot/modules.h"
 #include "drivers/install/migrated_system.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/boot/disks.h"
 #include "kernel-glue/boot/verity.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 
 enum { BUSY_TRIES = 100, BUSY_PAUSE_US = 50000 };

@@ -1,8 +1,8 @@
 /* See tool.h. */
 #include "drivers/boot/tool.h"
 
-#include "lib/base/log.h"
 #include "kernel-glue/abi/subprocess.h"
+#include "lib/base/log.h"
 
 enum { LOGGED_BYTES = 32 * 1024 };
 

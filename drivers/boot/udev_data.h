@@ -8,8 +8,8 @@
 #ifndef DRIVERS_BOOT_UDEV_DATA_H
 #define DRIVERS_BOOT_UDEV_DATA_H
 
-#include "lib/base/buf.h"
 #include "drivers/boot/device_names.h"
+#include "lib/base/buf.h"
 
 #define UDEV_DATA_DIR "/run/udev/data"
 

@@ -11,12 +11,12 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "lib/base/log.h"
-#include "lib/base/map.h"
 #include "drivers/boot/sysfs.h"
 #include "kernel-glue/abi/mountinfo.h"
 #include "kernel-glue/abi/subprocess.h"
 #include "kernel-glue/boot/disks.h"
+#include "lib/base/log.h"
+#include "lib/base/map.h"
 #include "lib/port/file.h"
 
 static bool holds_data(const char *type)

@@ -9,10 +9,10 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
-#include "lib/codec/json.h"
 #include "drivers/cleanup/cleanup_int.h"
 #include "drivers/runtime/cgroup.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/json.h"
 
 enum { POLL_MS = 50, KILL_WAIT_MS = 60 * 1000, RECORD_MAX_BYTES = 64 * 1024 * 1024 };
 

@@ -3,9 +3,9 @@
 
 #include <limits.h>
 
+#include "drivers/boot/tool.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
-#include "drivers/boot/tool.h"
 #include "lib/port/file.h"
 
 #define CONSEQUENCE "Services and NetworkPolicies fail between pods on a CNI plugin's bridge"

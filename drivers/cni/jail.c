@@ -6,7 +6,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "drivers/cni/named_namespace.h"
 #include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/mount.h"
@@ -14,6 +13,7 @@
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/abi/seccomp.h"
 #include "kernel-glue/abi/subprocess.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 
 enum {

@@ -8,9 +8,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/str_buffer.h"
 
 enum { PATH_BYTES = sizeof NAMED_NAMESPACE_DIR + sizeof NAMED_NAMESPACE_PREFIX + NAME_MAX };
 

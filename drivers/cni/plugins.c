@@ -10,12 +10,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "lib/base/arena.h"
-#include "lib/base/str_buffer.h"
 #include "drivers/cni/jail.h"
 #include "drivers/cni/named_namespace.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/subprocess.h"
+#include "lib/base/arena.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 
 #define ATTACHMENTS JAIL_STATE "/attachments"

@@ -1,9 +1,9 @@
 /* AES-256-GCM by OpenSSL. See lib/port/crypto.h. */
 #include <limits.h>
 
+#include "drivers/crypto/openssl_util.h"
 #include "lib/base/assert.h"
 #include "lib/base/mem.h"
-#include "drivers/crypto/openssl_util.h"
 #include "lib/port/crypto.h"
 
 struct crypto_aead {

@@ -3,8 +3,8 @@
 
 #include <mbedtls/x509_crt.h>
 
-#include "lib/codec/pem.h"
 #include "drivers/crypto/crypto_int.h"
+#include "lib/codec/pem.h"
 
 enum { DER_BYTES = 256 * 1024, PART_BYTES = 64 };
 

@@ -2,8 +2,8 @@
  * function that verifies one, and rejects Ed25519 and empty subjects. See lib/port/crypto.h. */
 #include "drivers/crypto/csr.h"
 
-#include "lib/base/mem.h"
 #include "drivers/crypto/openssl_util.h"
+#include "lib/base/mem.h"
 
 /* The signature proves that the requester has the key. */
 static int read_verified(struct str text, X509_REQ **ret_request, struct err *err)

@@ -1,14 +1,15 @@
 /*
  * Issues the certificate for a request. mbedTLS writes those of the form that the cluster itself
  * uses. It cannot write an Ed25519 key or repeat an attribute, as a user with two groups needs, so
- * OpenSSL writes and signs all others, with their subject and names unchanged. See lib/port/crypto.h.
+ * OpenSSL writes and signs all others, with their subject and names unchanged. See
+ * lib/port/crypto.h.
  */
 #include <openssl/pem.h>
 
-#include "lib/base/mem.h"
 #include "drivers/crypto/crypto_int.h"
 #include "drivers/crypto/csr.h"
 #include "drivers/crypto/openssl_util.h"
+#include "lib/base/mem.h"
 
 enum { KEY_PEM_BYTES = 16 * 1024 };
 

@@ -2,8 +2,8 @@
 #include <openssl/core_names.h>
 #include <openssl/param_build.h>
 
-#include "lib/base/mem.h"
 #include "drivers/crypto/openssl_util.h"
+#include "lib/base/mem.h"
 #include "lib/port/crypto.h"
 
 enum { RSA_MIN_BITS = 2048, RSA_MAX_BITS = 8192, POINT_MAX_BYTES = 1 + 2 * 66 };

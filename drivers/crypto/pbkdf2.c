@@ -1,8 +1,8 @@
 /* PBKDF2 by OpenSSL. See lib/port/crypto.h. */
 #include <limits.h>
 
-#include "lib/base/assert.h"
 #include "drivers/crypto/openssl_util.h"
+#include "lib/base/assert.h"
 #include "lib/port/crypto.h"
 
 int crypto_pbkdf2(struct str passphrase, struct str salt, uint32_t rounds,

@@ -6,10 +6,10 @@
 #include <openssl/rsa.h>
 #include <stdatomic.h>
 
+#include "drivers/crypto/openssl_util.h"
 #include "lib/base/mem.h"
 #include "lib/base/mem_cache.h"
 #include "lib/base/thread.h"
-#include "drivers/crypto/openssl_util.h"
 
 enum { STACK_BYTES = 256 * 1024 };
 

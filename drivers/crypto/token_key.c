@@ -4,8 +4,8 @@
 #include <openssl/core_names.h>
 #include <openssl/ec.h>
 
-#include "lib/base/mem.h"
 #include "drivers/crypto/openssl_util.h"
+#include "lib/base/mem.h"
 
 enum { RSA_MIN_BITS = 2048, NUMBER_MAX_BYTES = 1024, ID_BYTES = 48 };
 

@@ -9,10 +9,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "drivers/dev/dev_int.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/subprocess.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/crypto.h"
 #include "lib/port/fd.h"
 #include "lib/port/file.h"

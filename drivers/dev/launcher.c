@@ -16,15 +16,15 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "lib/base/backoff.h"
-#include "lib/base/exit_log.h"
-#include "lib/base/log.h"
-#include "lib/base/str_buffer.h"
 #include "drivers/dev/dev_int.h"
 #include "drivers/runtime/cgroup.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/abi/subprocess.h"
+#include "lib/base/backoff.h"
+#include "lib/base/exit_log.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/fd.h"
 #include "lib/port/file.h"
 

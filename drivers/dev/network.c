@@ -2,7 +2,6 @@
  * through its tap, because pasta serves one address. */
 #include <errno.h>
 
-#include "lib/base/str_buffer.h"
 #include "drivers/dev/dev_int.h"
 #include "drivers/net/socket/socket.h"
 #include "kernel-glue/abi/path.h"
@@ -11,6 +10,7 @@
 #include "kernel-glue/netlink/links.h"
 #include "kernel-glue/netlink/netlink.h"
 #include "kernel-glue/netlink/nft.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/fd.h"
 #include "lib/port/file.h"
 

@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "drivers/dev/dev_int.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 
 static bool is_in_path(const char *program)

@@ -2,14 +2,14 @@
  * A socket stays in the namespace where it was made, so the listeners can be in any. */
 #include <netinet/in.h>
 
-#include "lib/base/log.h"
-#include "lib/base/mem.h"
 #include "drivers/dev/dev_int.h"
 #include "drivers/loop/epoll.h"
 #include "drivers/net/socket/socket.h"
 #include "drivers/net/socket/socket_int.h"
 #include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/process.h"
+#include "lib/base/log.h"
+#include "lib/base/mem.h"
 #include "lib/loop/loop.h"
 
 enum {

@@ -6,8 +6,8 @@
 #include <poll.h>
 #include <sys/xattr.h>
 
-#include "lib/base/log.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/log.h"
 #include "lib/port/fd.h"
 #include "lib/port/file.h"
 

@@ -4,13 +4,13 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
-#include "lib/codec/fault_text.h"
 #include "drivers/boot/crash_record.h"
 #include "drivers/boot/sysfs.h"
 #include "drivers/host/faults_int.h"
 #include "drivers/host/inventory.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/fault_text.h"
 #include "lib/port/file.h"
 
 enum { KMSG_RECORD_BYTES = 8192, DUMP_MAX_BYTES = 1024 * 1024 + 1, TEXT_BYTES = 8192 };

@@ -1,6 +1,6 @@
 /*
- * Observes a machine's faults (lib/port/findings.h). What the machine does not have, or does not let
- * this process read, is left out. All of these can block. Out of memory shows in the arena.
+ * Observes a machine's faults (lib/port/findings.h). What the machine does not have, or does not
+ * let this process read, is left out. All of these can block. Out of memory shows in the arena.
  */
 #ifndef DRIVERS_HOST_FAULTS_H
 #define DRIVERS_HOST_FAULTS_H

@@ -6,14 +6,14 @@
 #include <inttypes.h>
 #include <unistd.h>
 
-#include "lib/base/map.h"
-#include "lib/base/str_buffer.h"
-#include "lib/codec/fault_text.h"
 #include "drivers/boot/ext4_tools.h"
 #include "drivers/boot/sysfs.h"
 #include "drivers/host/faults_int.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/quota.h"
+#include "lib/base/map.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/fault_text.h"
 #include "lib/port/data_disk.h"
 #include "lib/port/file.h"
 

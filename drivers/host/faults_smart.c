@@ -1,9 +1,9 @@
 /* What disks say about themselves. See faults.h. */
-#include "lib/codec/smart.h"
 #include "drivers/boot/sysfs.h"
 #include "drivers/host/faults_int.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/boot/disk_commands.h"
+#include "lib/codec/smart.h"
 #include "lib/port/file.h"
 
 static bool read_nvme(int fd, struct smart_warnings *w)

@@ -8,9 +8,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/str_buffer.h"
 
 /* image/rootfs/root-files creates these mount points. */
 static const char *const directories[] = {

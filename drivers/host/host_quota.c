@@ -16,10 +16,10 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "lib/base/log.h"
 #include "drivers/host/host_paths.h"
 #include "kernel-glue/abi/path_walk.h"
 #include "kernel-glue/abi/quota.h"
+#include "lib/base/log.h"
 
 #define SCRATCH "quota-scratch" /* beside the directories that are mounted */
 #define COPY    SCRATCH "/copy"

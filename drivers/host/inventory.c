@@ -5,10 +5,10 @@
 #include <stdio.h>
 #include <sys/sysmacros.h>
 
-#include "lib/base/str_buffer.h"
-#include "lib/codec/utf8.h"
 #include "drivers/boot/efi_boot.h"
 #include "drivers/boot/sysfs.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/utf8.h"
 #include "lib/port/file.h"
 
 enum { SECTOR_BYTES = 512, VPD_HEADER_BYTES = 4 };

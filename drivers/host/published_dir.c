@@ -9,10 +9,10 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#include "lib/base/log.h"
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/mount_table.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/log.h"
 
 #define MARK "trusted.keelson.published"
 

@@ -6,12 +6,12 @@
 #include <limits.h>
 #include <unistd.h>
 
-#include "lib/base/assert.h"
-#include "lib/base/log.h"
-#include "lib/base/str_buffer.h"
 #include "drivers/boot/sysfs.h"
 #include "drivers/net/lwip/lease_file.h"
 #include "kernel-glue/netlink/links.h"
+#include "lib/base/assert.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/crypto.h"
 #include "lib/port/file.h"
 

@@ -16,8 +16,8 @@
 #ifndef DRIVERS_HOST_STABLE_MAC_H
 #define DRIVERS_HOST_STABLE_MAC_H
 
-#include "lib/codec/json.h"
 #include "kernel-glue/netlink/link_list.h"
+#include "lib/codec/json.h"
 
 enum { STABLE_MAC_MAX_LINKS = 64 };
 

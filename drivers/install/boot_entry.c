@@ -4,12 +4,12 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "drivers/boot/sysfs.h"
+#include "drivers/install/tree_copy.h"
 #include "lib/base/arch.h"
 #include "lib/base/buf.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/little_endian.h"
-#include "drivers/boot/sysfs.h"
-#include "drivers/install/tree_copy.h"
 #include "lib/port/file.h"
 
 #define VARIABLES "/run/keelson-install/efivars"

@@ -3,10 +3,10 @@
 
 #include <unistd.h>
 
-#include "lib/base/log.h"
 #include "drivers/boot/device_links.h"
 #include "drivers/boot/sysfs.h"
 #include "drivers/host/inventory.h"
+#include "lib/base/log.h"
 
 enum { SETTLE_S = 5, SETTLE_ROUNDS_MAX = 24 };
 

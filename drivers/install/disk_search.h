@@ -1,4 +1,5 @@
-/* What precedes matching a disk selector (machine/config/disk_selector.h) against the machine's disks. */
+/* What precedes matching a disk selector (machine/config/disk_selector.h) against the machine's
+ * disks. */
 #ifndef DRIVERS_INSTALL_DISK_SEARCH_H
 #define DRIVERS_INSTALL_DISK_SEARCH_H
 

@@ -5,10 +5,10 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "lib/base/arch.h"
 #include "drivers/boot/disk_layout.h"
 #include "drivers/boot/modules.h"
 #include "drivers/boot/sysfs.h"
+#include "lib/base/arch.h"
 #include "lib/port/file.h"
 
 #define PCI_CLASS_AHCI "0x010601"

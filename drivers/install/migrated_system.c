@@ -6,10 +6,10 @@
 #include <limits.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "drivers/boot/disk_layout.h"
 #include "drivers/file/replace.h"
 #include "drivers/install/tree_copy.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 
 #define MOUNT_DIR "/run/keelson-migration"

@@ -9,9 +9,9 @@
 #include <sys/statvfs.h>
 #include <sys/sysmacros.h>
 
-#include "lib/base/str_buffer.h"
 #include "drivers/boot/disk_layout.h"
 #include "drivers/boot/sysfs.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 
 #define NODE_ROOT "/proc/1/root"

@@ -5,8 +5,6 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
-#include "lib/base/version.h"
 #include "drivers/boot/block_device.h"
 #include "drivers/boot/state_fs.h"
 #include "drivers/boot/sysfs.h"
@@ -14,6 +12,8 @@
 #include "drivers/install/install_source.h"
 #include "drivers/install/tree_copy.h"
 #include "kernel-glue/boot/disks.h"
+#include "lib/base/str_buffer.h"
+#include "lib/base/version.h"
 #include "lib/port/file.h"
 
 #define SOURCE "/run/keelson-install/source"

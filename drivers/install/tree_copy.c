@@ -8,9 +8,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "kernel-glue/boot/disks.h"
 #include "lib/base/mem.h"
 #include "lib/base/str_buffer.h"
-#include "kernel-glue/boot/disks.h"
 #include "lib/port/file.h"
 
 enum { PIECE = 1 << 20, DEPTH_MAX = 16 };

@@ -9,10 +9,10 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "drivers/launch/launch.h"
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/str_buffer.h"
 
 static mode_t type_of(const struct plan_device *d)
 {

@@ -5,9 +5,9 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "lib/codec/json_format.h"
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/abi/subprocess.h"
+#include "lib/codec/json_format.h"
 
 const char *hook_state(struct arena *a, const char *object, const char *status, int pid)
 {

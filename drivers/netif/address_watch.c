@@ -3,8 +3,8 @@
 
 #include <unistd.h>
 
-#include "lib/base/log.h"
 #include "kernel-glue/netlink/netlink.h"
+#include "lib/base/log.h"
 
 enum { BURST_MS = 500, RETRY_MS = 5000 };
 

@@ -1,10 +1,10 @@
 /* See fallback_routes.h. */
 #include "drivers/netif/fallback_routes.h"
 
-#include "lib/base/limits.h"
-#include "lib/base/log.h"
 #include "drivers/netif/netif.h"
 #include "kernel-glue/netlink/owned.h"
+#include "lib/base/limits.h"
+#include "lib/base/log.h"
 
 static void warn(const char *path, const struct tunnel_end *peer, const struct err *why)
 {

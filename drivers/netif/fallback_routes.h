@@ -1,8 +1,9 @@
 /*
- * Routes that let `tunnel: auto` probe the path that pods do not take (node/kubelet/network/fallback.h).
- * In standby, a host route leads to the peer's tunnel address through VXLAN. While pods use the
- * tunnel, packets between the two gateway addresses are pinned to the direct route. Both nodes do
- * the same, so responses return the way they came, and pass reverse path filters.
+ * Routes that let `tunnel: auto` probe the path that pods do not take
+ * (node/kubelet/network/fallback.h). In standby, a host route leads to the peer's tunnel address
+ * through VXLAN. While pods use the tunnel, packets between the two gateway addresses are pinned to
+ * the direct route. Both nodes do the same, so responses return the way they came, and pass reverse
+ * path filters.
  *
  * Pods need neither route, so a failure to add one is only logged.
  */

@@ -3,8 +3,8 @@
 
 #include <net/if.h>
 
-#include "lib/base/str_buffer.h"
 #include "drivers/netif/netif.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 
 static bool setting_is(const char *family, const char *link, const char *name, char digit)

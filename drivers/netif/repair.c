@@ -5,12 +5,12 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "drivers/rules/tables.h"
 #include "kernel-glue/netlink/links.h"
 #include "kernel-glue/netlink/netlink.h"
 #include "kernel-glue/netlink/nft.h"
 #include "kernel-glue/netlink/owned.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 
 #define IPV4 "/proc/sys/net/ipv4/"

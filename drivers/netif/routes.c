@@ -1,12 +1,12 @@
 /* Installs routes to other nodes' pods. New routes are added before stale ones are removed, so an
  * interrupted update keeps traffic flowing. See netif.h. */
-#include "lib/base/limits.h"
-#include "lib/base/map.h"
 #include "drivers/netif/fallback_routes.h"
 #include "drivers/netif/netif.h"
 #include "drivers/netif/tunnel.h"
 #include "drivers/rules/tunnel_filter.h"
 #include "kernel-glue/netlink/owned.h"
+#include "lib/base/limits.h"
+#include "lib/base/map.h"
 
 enum { TOLD_MAX = 3, TOLD_BYTES = 2048, KEY_BYTES = 18 };
 

@@ -6,9 +6,9 @@
 #ifndef DRIVERS_NETIF_TUNNEL_H
 #define DRIVERS_NETIF_TUNNEL_H
 
-#include "lib/base/map.h"
 #include "kernel-glue/netlink/links.h"
 #include "kernel-glue/netlink/wireguard.h"
+#include "lib/base/map.h"
 #include "lib/port/runtime.h"
 
 #define TUNNEL_LINKS          "keelson-" /* how their names begin */

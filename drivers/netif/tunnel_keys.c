@@ -3,9 +3,9 @@
  * cluster knows the key. That way the kernel derives the public key and keeps the private one
  * across role restarts. See tunnel.h.
  */
+#include "drivers/netif/tunnel.h"
 #include "lib/base/limits.h"
 #include "lib/base/map.h"
-#include "drivers/netif/tunnel.h"
 #include "lib/port/crypto.h"
 
 #define LINK TUNNEL_WIREGUARD_LINK

@@ -3,10 +3,10 @@
 
 #include <unistd.h>
 
-#include "lib/base/limits.h"
 #include "drivers/netif/netif.h"
 #include "drivers/netif/tunnel.h"
 #include "kernel-glue/netlink/links.h"
+#include "lib/base/limits.h"
 
 struct peer {
     uint8_t address[4];

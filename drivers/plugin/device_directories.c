@@ -6,9 +6,9 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
+#include "kernel-glue/abi/path.h"
 #include "lib/base/field.h"
 #include "lib/codec/json.h"
-#include "kernel-glue/abi/path.h"
 #include "lib/port/file.h"
 
 enum { LISTING_BYTES = 16 * 1024 * 1024, ARENA_BYTES = 4 * LISTING_BYTES, MAX_DEPTH = 32 };

@@ -14,9 +14,6 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "lib/base/field.h"
-#include "lib/base/log.h"
-#include "lib/base/str_buffer.h"
 #include "drivers/host/published_dir.h"
 #include "drivers/plugin/device_directories.h"
 #include "drivers/volume/kubelet_dir.h"
@@ -24,6 +21,9 @@
 #include "kernel-glue/abi/mount_table.h"
 #include "kernel-glue/abi/mountinfo.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/field.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 
 enum {

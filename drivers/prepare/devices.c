@@ -6,10 +6,10 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "drivers/prepare/prepare.h"
 #include "kernel-glue/abi/device_filter.h"
 #include "kernel-glue/abi/process.h"
+#include "lib/base/str_buffer.h"
 
 enum { HOST_DEPTH = 3 };
 

@@ -3,10 +3,10 @@
 
 #include <sys/resource.h>
 
-#include "lib/base/assert.h"
 #include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/abi/seccomp.h"
+#include "lib/base/assert.h"
 
 extern const char shim_elf_start[], shim_elf_end[];
 

@@ -5,11 +5,11 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "lib/base/buf.h"
-#include "lib/base/str_buffer.h"
 #include "drivers/launch/hook.h"
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/abi/subprocess.h"
+#include "lib/base/buf.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 
 enum { MAP_LINES = 340, MAP_BYTES = 4095 }; /* the kernel's bounds */

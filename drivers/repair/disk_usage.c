@@ -6,11 +6,11 @@
 #include <limits.h>
 #include <sys/statvfs.h>
 
-#include "lib/base/str_buffer.h"
 #include "drivers/repair/output.h"
 #include "drivers/runtime/usage.h"
 #include "drivers/volume/data_disk_dir.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/deleted_volume.h"
 #include "lib/port/file.h"
 

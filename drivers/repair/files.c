@@ -5,12 +5,12 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
-#include "lib/codec/time.h"
 #include "drivers/repair/output.h"
 #include "drivers/repair/pack.h"
 #include "drivers/runtime/usage.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/time.h"
 
 enum { ROW_ARENA_BYTES = 256 * 1024, READ_BYTES = 64 * 1024 };
 

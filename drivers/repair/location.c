@@ -5,8 +5,8 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/data_disk.h"
 
 #define LOST_AND_FOUND "lost+found"

@@ -10,13 +10,13 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "drivers/image/unpack.h"
+#include "drivers/repair/output.h"
+#include "kernel-glue/abi/path.h"
 #include "lib/base/arena.h"
 #include "lib/base/map.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/archive/tar_write.h"
-#include "drivers/image/unpack.h"
-#include "drivers/repair/output.h"
-#include "kernel-glue/abi/path.h"
 #include "lib/port/volume_archive.h"
 
 enum {

@@ -1,7 +1,7 @@
 /*
- * Writes a directory tree as an archive (lib/port/volume_archive.h), with owners, modes, times, hard
- * links, holes, and the extended attributes that unpack.h restores. It follows no link and enters
- * no mount. Its memory is bounded. It blocks.
+ * Writes a directory tree as an archive (lib/port/volume_archive.h), with owners, modes, times,
+ * hard links, holes, and the extended attributes that unpack.h restores. It follows no link and
+ * enters no mount. Its memory is bounded. It blocks.
  *
  * It goes on past what it cannot read, and lists that in the archive, which is then incomplete. The
  * unreadable parts of a file become zeros.

@@ -6,14 +6,14 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "lib/base/assert.h"
-#include "lib/base/str_buffer.h"
-#include "lib/codec/restic_output.h"
-#include "lib/codec/time.h"
 #include "drivers/image/space.h"
 #include "drivers/restic/sandbox.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/subprocess.h"
+#include "lib/base/assert.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/restic_output.h"
+#include "lib/codec/time.h"
 
 enum {
     MIB = 1024 * 1024,

@@ -7,15 +7,15 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-#include "lib/base/assert.h"
-#include "lib/base/str_buffer.h"
-#include "lib/codec/archive/decompress.h"
 #include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/abi/seccomp.h"
 #include "kernel-glue/abi/subprocess.h"
+#include "lib/base/assert.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/archive/decompress.h"
 #include "lib/port/file.h"
 
 enum {

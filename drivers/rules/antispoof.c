@@ -4,9 +4,9 @@
  */
 #include "drivers/rules/antispoof.h"
 
-#include "lib/base/str_buffer.h"
 #include "drivers/rules/match.h"
 #include "drivers/rules/tables.h"
+#include "lib/base/str_buffer.h"
 
 #define TABLE RULES_TABLE
 enum { MAC_BYTES = 6, LINK_NAME_BYTES = 16 };

@@ -4,8 +4,8 @@
 #include <ifaddrs.h>
 #include <netinet/in.h>
 
-#include "lib/base/map.h"
 #include "kernel-glue/netlink/conntrack.h"
+#include "lib/base/map.h"
 
 struct flow_scan {
     const struct family *f;

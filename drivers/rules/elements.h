@@ -6,8 +6,8 @@
 #ifndef DRIVERS_RULES_ELEMENTS_H
 #define DRIVERS_RULES_ELEMENTS_H
 
-#include "lib/base/map.h"
 #include "kernel-glue/netlink/nft.h"
+#include "lib/base/map.h"
 
 enum { ELEMENT_BYTES = 64 }; /* of a key, and of data */
 

@@ -4,13 +4,13 @@
 #include <net/if.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "drivers/netif/netif.h"
 #include "drivers/rules/tables.h"
 #include "kernel-glue/netlink/forward_trace.h"
 #include "kernel-glue/netlink/netlink.h"
 #include "kernel-glue/netlink/nft.h"
 #include "kernel-glue/netlink/owned.h"
+#include "lib/base/str_buffer.h"
 
 #define BLOCKS "the host's firewall drops %s in "
 

@@ -1,9 +1,9 @@
 /* See ipvs_services.h. */
 #include "drivers/rules/ipvs_services.h"
 
-#include "lib/base/map.h"
 #include "drivers/rules/lb_chains.h"
 #include "kernel-glue/netlink/ipvs.h"
+#include "lib/base/map.h"
 
 enum { BEFORE_IPVS = -99, AFTER_IPVS = 101, LIST_BYTES = 64 * 1024 * 1024 };
 

@@ -13,13 +13,13 @@
  */
 #include "drivers/rules/policy.h"
 
-#include "lib/base/limits.h"
 #include "drivers/rules/conntrack.h"
 #include "drivers/rules/elements.h"
 #include "drivers/rules/ingress_tag.h"
 #include "drivers/rules/ipvs_services.h"
 #include "drivers/rules/policy_chains.h"
 #include "drivers/rules/tables.h"
+#include "lib/base/limits.h"
 
 static const char *const tables[] = {RULES_POLICY_TABLES};
 

@@ -1,12 +1,12 @@
 /*
- * NetworkPolicy enforcement in nftables. See lib/port/policy.h. Without policies there is no table and
- * no per-packet cost. Established connections survive a change.
+ * NetworkPolicy enforcement in nftables. See lib/port/policy.h. Without policies there is no table
+ * and no per-packet cost. Established connections survive a change.
  */
 #ifndef DRIVERS_RULES_POLICY_H
 #define DRIVERS_RULES_POLICY_H
 
-#include "lib/base/err.h"
 #include "drivers/rules/bisect.h"
+#include "lib/base/err.h"
 #include "lib/port/policy.h"
 
 /* As runtime_ops.policy_apply. If the kernel takes no table of the usual kind, this fails, and the

@@ -11,10 +11,10 @@
 
 #include <inttypes.h>
 
+#include "drivers/rules/ingress_tag.h"
 #include "lib/base/arena.h"
 #include "lib/base/map.h"
 #include "lib/base/str_buffer.h"
-#include "drivers/rules/ingress_tag.h"
 
 enum { INDEX_BYTES = 64 * 1024 * 1024 };
 

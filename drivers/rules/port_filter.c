@@ -3,11 +3,11 @@
 
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "drivers/rules/match.h"
 #include "drivers/rules/tables.h"
 #include "drivers/rules/tunnel_filter.h"
 #include "kernel-glue/netlink/netlink.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/crypto.h"
 #include "lib/port/file.h"
 

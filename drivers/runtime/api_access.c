@@ -3,11 +3,11 @@
 
 #include <unistd.h>
 
-#include "lib/base/log.h"
 #include "drivers/netif/netif.h"
 #include "drivers/runtime/pod_network.h"
 #include "kernel-glue/boot/filtered_listener.h"
 #include "kernel-glue/netlink/links.h"
+#include "lib/base/log.h"
 
 #define REMEDY "To accept all connections, set --listen 0.0.0.0:%u"
 

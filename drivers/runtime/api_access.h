@@ -1,4 +1,5 @@
-/* Admits the node's pods to an API that is hidden from other machines (machine/init/api_listener.h). */
+/* Admits the node's pods to an API that is hidden from other machines
+ * (machine/init/api_listener.h). */
 #ifndef DRIVERS_RUNTIME_API_ACCESS_H
 #define DRIVERS_RUNTIME_API_ACCESS_H
 

@@ -3,9 +3,6 @@
 
 #include <net/if.h>
 
-#include "lib/base/assert.h"
-#include "lib/base/log.h"
-#include "lib/base/str_buffer.h"
 #include "drivers/net/socket/socket_int.h"
 #include "drivers/netif/repair.h"
 #include "drivers/runtime/network_watch.h"
@@ -13,6 +10,9 @@
 #include "kernel-glue/abi/syn_filter.h"
 #include "kernel-glue/netlink/netlink.h"
 #include "kernel-glue/netlink/owned.h"
+#include "lib/base/assert.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/check_socket.h"
 
 enum { BACKLOG = 64, VETH_DEFAULT_MTU = 1500 };

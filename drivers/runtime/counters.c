@@ -1,4 +1,5 @@
-/* All counters of the node's cgroups as one document, read by one worker. See lib/port/runtime.h. */
+/* All counters of the node's cgroups as one document, read by one worker. See lib/port/runtime.h.
+ */
 #include <dirent.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -6,12 +7,12 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "lib/base/limits.h"
-#include "lib/base/str_buffer.h"
-#include "lib/codec/json.h"
 #include "drivers/runtime/usage.h"
 #include "drivers/runtime/worker.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/limits.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/json.h"
 #include "lib/port/file.h"
 
 enum { DEADLINE_MS = 25000, TEXT_BYTES = 256 * 1024, PATH_BYTES = 512 };

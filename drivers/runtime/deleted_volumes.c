@@ -1,13 +1,13 @@
 /* The calls of lib/port/deleted_volume.h, each in a worker. */
 #include <fcntl.h>
 
-#include "lib/base/log.h"
-#include "lib/base/str_buffer.h"
 #include "drivers/runtime/usage.h"
 #include "drivers/volume/deleted.h"
 #include "drivers/volume/local.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/quota.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 
 enum { DEADLINE_MS = 10 * 60 * 1000, LISTING_MAX_BYTES = 64 * 1024 * 1024 };

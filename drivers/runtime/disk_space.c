@@ -1,6 +1,6 @@
 /*
- * See lib/port/disk_space.h. The quotas of the system disk are read in the loop, so that the limit of
- * hostPaths is set before any later call starts a container. Walks and data disks need a worker.
+ * See lib/port/disk_space.h. The quotas of the system disk are read in the loop, so that the limit
+ * of hostPaths is set before any later call starts a container. Walks and data disks need a worker.
  *
  * What is in use is read before what is free, so that concurrent writes make the results smaller.
  */
@@ -11,9 +11,6 @@
 #include <stdlib.h>
 #include <sys/statvfs.h>
 
-#include "lib/base/field.h"
-#include "lib/base/log.h"
-#include "lib/base/str_buffer.h"
 #include "drivers/host/host_paths.h"
 #include "drivers/runtime/usage.h"
 #include "drivers/runtime/worker.h"
@@ -21,6 +18,9 @@
 #include "drivers/volume/deleted.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/quota.h"
+#include "lib/base/field.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/volume_copy_call.h"
 
 enum { VOLUME_DEADLINE_MS = 10 * 60 * 1000, NAME_BYTES = 256 };

@@ -7,11 +7,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
-#include "lib/codec/json.h"
 #include "drivers/shim/bundle.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/json.h"
 #include "lib/port/container_names.h"
 #include "lib/port/file.h"
 

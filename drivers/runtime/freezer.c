@@ -9,11 +9,11 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "lib/base/log.h"
 #include "drivers/runtime/cgroup.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/abi/subprocess.h"
+#include "lib/base/log.h"
 
 enum { POLL_MS = 1 };
 

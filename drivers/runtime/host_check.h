@@ -1,5 +1,6 @@
 /*
- * Keeps the findings about the host's features (lib/port/host_feature.h) up to date, and logs changes.
+ * Keeps the findings about the host's features (lib/port/host_feature.h) up to date, and logs
+ * changes.
  *
  * All are tried at start. After that, the cheap probes are repeated every ten seconds. Those that
  * need a child process are repeated, with a back-off, only while their feature is missing.

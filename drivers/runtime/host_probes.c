@@ -10,7 +10,6 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "drivers/prepare/apparmor.h"
 #include "drivers/rules/ingress_tag.h"
 #include "drivers/rules/loopback.h"
@@ -28,6 +27,7 @@
 #include "kernel-glue/netlink/links.h"
 #include "kernel-glue/netlink/netlink.h"
 #include "kernel-glue/netlink/nft.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/container_image.h"
 #include "lib/port/file.h"
 #include "lib/port/runtime.h"

@@ -5,13 +5,13 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "lib/base/limits.h"
-#include "lib/base/str_buffer.h"
 #include "drivers/runtime/engine_int.h"
 #include "drivers/runtime/overlay.h"
 #include "drivers/volume/volume.h"
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/limits.h"
+#include "lib/base/str_buffer.h"
 
 enum { LAYERS_BYTES = LIMIT_IMAGE_LAYERS * 512 };
 

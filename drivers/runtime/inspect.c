@@ -1,14 +1,15 @@
 /*
- * Runtime details of a container or pod, for `crictl inspect`: RUNTIME_INSPECT of lib/port/runtime.h.
+ * Runtime details of a container or pod, for `crictl inspect`: RUNTIME_INSPECT of
+ * lib/port/runtime.h.
  */
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "drivers/runtime/engine_int.h"
 #include "lib/base/limits.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/json.h"
-#include "drivers/runtime/engine_int.h"
 #include "lib/port/file.h"
 
 /* The shim knows it only by its number within the pod. Its children are listed oldest first, so a

@@ -11,12 +11,12 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "drivers/runtime/engine_int.h"
 #include "drivers/volume/encryption.h"
 #include "drivers/volume/links.h"
 #include "drivers/volume/resolve.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/str_buffer.h"
 
 /* An open descriptor keeps a volume from being unmounted. A later start opens them again. */
 enum { HOLD_MS = 5 * 1000 };

@@ -1,10 +1,10 @@
 /* See namespace_names.h. */
 #include "drivers/runtime/namespace_names.h"
 
-#include "lib/base/log.h"
 #include "drivers/cni/named_namespace.h"
 #include "drivers/runtime/pod_network.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/log.h"
 
 /* Links of `pods.networks` end only with their namespace. After a rollback to release 0.2.0, a name
  * would keep them and their addresses on the LAN when the pod is gone. */

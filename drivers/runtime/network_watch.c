@@ -4,8 +4,6 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "lib/base/backoff.h"
-#include "lib/base/log.h"
 #include "drivers/netif/repair.h"
 #include "drivers/netif/tunnel.h"
 #include "drivers/netif/tunnel_peers.h"
@@ -18,6 +16,8 @@
 #include "kernel-glue/netlink/links.h"
 #include "kernel-glue/netlink/net_events.h"
 #include "kernel-glue/netlink/nft_watch.h"
+#include "lib/base/backoff.h"
+#include "lib/base/log.h"
 
 enum { GATHER_MS = 20, APART_MS = 250, LOOPBACK = 1 };
 enum { MISSED_MAX_MS = 30 * 1000, AUDIT_MS = 10 * 1000, FIREWALL_MS = 1000, POLL_MS = 500 };

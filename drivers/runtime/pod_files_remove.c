@@ -2,12 +2,12 @@
  * Unmounting and deleting what a pod has on the disk. Mounts are detached first, whoever made them,
  * and deleting never enters one. CSI and NFS volumes are left to their plugins.
  */
-#include "lib/base/log.h"
-#include "lib/base/str_buffer.h"
 #include "drivers/runtime/engine_int.h"
 #include "drivers/volume/kubelet_dir.h"
 #include "kernel-glue/abi/mount_table.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 
 enum { DATA_DIR, RUN_DIR, KUBELET_DIR, DIRS };

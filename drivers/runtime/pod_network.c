@@ -5,8 +5,6 @@
 #include <limits.h>
 #include <unistd.h>
 
-#include "lib/base/log.h"
-#include "lib/base/str_buffer.h"
 #include "drivers/cni/bridge_netfilter.h"
 #include "drivers/cni/plugins.h"
 #include "drivers/netif/repair.h"
@@ -20,6 +18,8 @@
 #include "drivers/runtime/worker.h"
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/netlink/fallback_route.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 
 enum { CALL_MS = 60 * 1000, CARE_EVERY_MS = 5 * 60 * 1000, SUMMARY_BYTES = 4096 };

@@ -5,8 +5,8 @@
 #ifndef DRIVERS_RUNTIME_POD_NETWORK_H
 #define DRIVERS_RUNTIME_POD_NETWORK_H
 
-#include "lib/codec/json.h"
 #include "drivers/runtime/engine_int.h"
+#include "lib/codec/json.h"
 
 /* With plugins, success comes with a line "UID REASON" for each CHECK that has failed since. */
 void pod_network_setup(void *self, const struct runtime_network *n, runtime_done_fn *done,

@@ -9,14 +9,14 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "lib/base/log.h"
-#include "lib/base/str_buffer.h"
 #include "drivers/plugin/plugin_host.h"
 #include "drivers/runtime/engine_int.h"
 #include "drivers/volume/kubelet_dir.h"
 #include "drivers/volume/resolve.h"
 #include "drivers/volume/volume.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 
 enum {

@@ -8,13 +8,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "lib/base/log.h"
-#include "lib/base/str_buffer.h"
 #include "drivers/runtime/cgroup.h"
 #include "drivers/runtime/usage.h"
 #include "drivers/runtime/worker.h"
 #include "drivers/volume/local.h"
 #include "kernel-glue/abi/path_walk.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 
 enum { DEADLINE_MS = 20000, WALKERS = 2, LOG_PATH_BYTES = 512 };
 

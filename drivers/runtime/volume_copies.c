@@ -1,4 +1,5 @@
-/* lib/port/volume_copy_call.h for the engine: checks a call, and starts its worker. Also the sweep. */
+/* lib/port/volume_copy_call.h for the engine: checks a call, and starts its worker. Also the sweep.
+ */
 #include "drivers/runtime/volume_copies.h"
 
 #include <errno.h>

@@ -5,7 +5,6 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "drivers/runtime/freezer.h"
 #include "drivers/runtime/usage.h"
 #include "drivers/runtime/volume_copies.h"
@@ -13,6 +12,7 @@
 #include "drivers/volume/tree_copy.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/quota.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/data_disk.h"
 #include "lib/port/file.h"
 

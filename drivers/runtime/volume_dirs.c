@@ -2,12 +2,12 @@
 #include <errno.h>
 #include <fcntl.h>
 
-#include "lib/base/str_buffer.h"
 #include "drivers/runtime/engine_int.h"
 #include "drivers/volume/kubelet_dir.h"
 #include "drivers/volume/ownership.h"
 #include "drivers/volume/volume.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 #include "lib/port/volume_dir.h"
 

@@ -16,12 +16,12 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "drivers/runtime/shim_msg.h"
+#include "kernel-glue/abi/process.h"
 #include "lib/base/assert.h"
 #include "lib/base/exit_log.h"
 #include "lib/base/log.h"
 #include "lib/base/mem.h"
-#include "drivers/runtime/shim_msg.h"
-#include "kernel-glue/abi/process.h"
 
 enum { KILL_WAIT_MS = 1000, CHECKS_PER_DEADLINE = 10 };
 

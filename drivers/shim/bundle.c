@@ -6,11 +6,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "lib/codec/json.h"
 #include "drivers/launch/users.h"
 #include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/codec/json.h"
 
 #define CONFIG "config.json"
 #define ROOT   "rootfs"

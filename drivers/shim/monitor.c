@@ -10,13 +10,13 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
-#include "lib/codec/json.h"
 #include "drivers/launch/report.h"
 #include "drivers/shim/bundle.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/abi/subprocess.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/json.h"
 
 /* Files of the bundle. */
 #define LOG_FILE        "log"

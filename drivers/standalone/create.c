@@ -7,10 +7,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "lib/codec/json.h"
-#include "lib/codec/json_format.h"
 #include "drivers/file/replace.h"
 #include "drivers/standalone/standalone_int.h"
+#include "lib/codec/json.h"
+#include "lib/codec/json_format.h"
 #include "lib/port/file.h"
 
 static int real_path(struct arena *a, int at_fd, const char *what, const char *path,

@@ -7,11 +7,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "lib/base/backoff.h"
 #include "drivers/runtime/cgroup.h"
 #include "drivers/standalone/standalone_int.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/subprocess.h"
+#include "lib/base/backoff.h"
 
 enum { SCOPE_RETRIES = 8, RETRY_FIRST_MS = 10, RETRY_MAX_MS = 2000 };
 

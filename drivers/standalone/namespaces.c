@@ -4,10 +4,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "drivers/prepare/user_namespace.h"
 #include "drivers/standalone/standalone_int.h"
 #include "kernel-glue/abi/process.h"
+#include "lib/base/str_buffer.h"
 
 /* In the order of joining: in a user namespace the rights over the others are gone. */
 static const struct kind {

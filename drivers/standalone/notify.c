@@ -8,9 +8,9 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "drivers/standalone/standalone_int.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 
 #define SOCKET "notify/notify.sock"

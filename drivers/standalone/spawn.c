@@ -8,7 +8,6 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "lib/codec/json.h"
 #include "drivers/file/replace.h"
 #include "drivers/launch/hook.h"
 #include "drivers/launch/report.h"
@@ -17,6 +16,7 @@
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/abi/subprocess.h"
+#include "lib/codec/json.h"
 #include "lib/port/file.h"
 
 void spawning_init(struct spawning *w, struct standalone *c, const struct container_spec *s,

@@ -1,4 +1,5 @@
-/* Lifecycle operations on an existing container: start, exec, kill, delete. See lib/port/standalone.h.
+/* Lifecycle operations on an existing container: start, exec, kill, delete. See
+ * lib/port/standalone.h.
  */
 #include <errno.h>
 #include <fcntl.h>

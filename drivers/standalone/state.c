@@ -11,13 +11,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
-#include "lib/codec/json.h"
 #include "drivers/file/replace.h"
 #include "drivers/runtime/cgroup.h"
 #include "drivers/standalone/standalone_int.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/json.h"
 #include "lib/port/file.h"
 
 enum { PROCESS_TEXT = 48, READ_BYTES = 32 * 1024, STAT_START_FIELD = 22 };

@@ -1,8 +1,8 @@
 /* The part of lib/port/tls.h that is the same for each library. Empty buffers hold no memory. */
+#include "drivers/tls/engine.h"
 #include "lib/base/assert.h"
 #include "lib/base/log.h"
 #include "lib/codec/pem.h"
-#include "drivers/tls/engine.h"
 #include "lib/port/tls_peer.h"
 
 enum {

@@ -7,8 +7,8 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 
 #define MARKER ".data-disk"

@@ -1,7 +1,7 @@
 /*
- * The directory keelson-ID that holds the volumes of a data disk (lib/port/data_disk.h). A marker file
- * tells it from a directory of that name that something has created while the disk was away. All of
- * this blocks if the disk does.
+ * The directory keelson-ID that holds the volumes of a data disk (lib/port/data_disk.h). A marker
+ * file tells it from a directory of that name that something has created while the disk was away.
+ * All of this blocks if the disk does.
  */
 #ifndef DRIVERS_VOLUME_DATA_DISK_DIR_H
 #define DRIVERS_VOLUME_DATA_DISK_DIR_H

@@ -7,10 +7,10 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "kernel-glue/abi/path.h"
 #include "lib/base/field.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
-#include "kernel-glue/abi/path.h"
 #include "lib/port/file.h"
 #include "lib/port/repair.h"
 

@@ -1,7 +1,7 @@
 /*
  * Encrypted volumes, for processes that hold no key. The encrypted directories in one directory of
- * volumes share a key (controlplane/keys/volume_key.h), and a file there has its identifier. They are locked
- * until OPERATION_VOLUME_KEYS has given that key to the kernel.
+ * volumes share a key (controlplane/keys/volume_key.h), and a file there has its identifier. They
+ * are locked until OPERATION_VOLUME_KEYS has given that key to the kernel.
  */
 #ifndef DRIVERS_VOLUME_ENCRYPTION_H
 #define DRIVERS_VOLUME_ENCRYPTION_H

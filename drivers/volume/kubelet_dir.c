@@ -7,13 +7,13 @@
 #include <limits.h>
 #include <unistd.h>
 
-#include "lib/base/field.h"
-#include "lib/base/mem.h"
-#include "lib/base/str_buffer.h"
 #include "drivers/volume/links.h"
 #include "drivers/volume/volume.h"
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/field.h"
+#include "lib/base/mem.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 #include "lib/port/volume_dir.h"
 

@@ -5,9 +5,9 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "drivers/volume/kubelet_dir.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/volume_dir.h"
 
 enum { DEPTH_MAX = 16 }; /* a deeper tree is data */

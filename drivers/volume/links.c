@@ -8,8 +8,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/str_buffer.h"
 
 #define DATA      "..data/"
 #define TEMPORARY "..mount_point_tmp"

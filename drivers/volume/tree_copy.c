@@ -8,11 +8,11 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "lib/base/mem.h"
-#include "lib/base/str_buffer.h"
 #include "drivers/volume/file_copy.h"
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/mem.h"
+#include "lib/base/str_buffer.h"
 
 enum { LEFT_OUT = 0, COPIED = 1, REPLACED = 2 }; /* what becomes of an entry */
 enum { KEY_BYTES = 40, SHOWN_PATH_BYTES = 200, DIRECTORY = O_RDONLY | O_DIRECTORY | O_NOATIME };

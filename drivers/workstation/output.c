@@ -1,6 +1,6 @@
 /*
- * Output files; see lib/port/workstation.h. Where the file system can, the file has no name until it is
- * complete, so an interrupted command leaves nothing behind.
+ * Output files; see lib/port/workstation.h. Where the file system can, the file has no name until
+ * it is complete, so an interrupted command leaves nothing behind.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -10,8 +10,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/crypto.h"
 #include "lib/port/workstation.h"
 

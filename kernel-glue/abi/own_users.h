@@ -11,9 +11,9 @@
 
 #include "lib/base/err.h"
 
-/* The IDs of lib/ipc/role_rights.c, and those that replace them in a user namespace without them. The
- * latter are in a range that Debian reserves, below the 65532 to 65535 that images use. They own
- * files, so they never change. */
+/* The IDs of lib/ipc/role_rights.c, and those that replace them in a user namespace without them.
+ * The latter are in a range that Debian reserves, below the 65532 to 65535 that images use. They
+ * own files, so they never change. */
 enum { OWN_USERS_FIRST = 2000000000, OWN_USERS_FIRST_LOW = 65300, OWN_USERS_COUNT = 100 };
 
 /* Whether this user namespace has these IDs, both as users and as groups. */

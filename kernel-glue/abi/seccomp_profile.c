@@ -10,9 +10,9 @@
 #include <linux/filter.h>
 #include <linux/seccomp.h>
 
-#include "lib/base/arena.h"
 #include "kernel-glue/abi/seccomp.h"
 #include "kernel-glue/abi/syscall_table.h"
+#include "lib/base/arena.h"
 
 enum { CALLS = SYSCALL_INDEXES, SOCKETCALL = 102, IPC = 117 };
 enum { ARENA_BYTES = 4 * 1024 * 1024 };

@@ -15,11 +15,11 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "lib/base/log.h"
-#include "lib/base/sanitizer.h"
 #include "kernel-glue/abi/seccomp.h"
 #include "kernel-glue/abi/signal_context.h"
 #include "kernel-glue/abi/syscall_table.h"
+#include "lib/base/log.h"
+#include "lib/base/sanitizer.h"
 #include "lib/port/confinement.h"
 
 /* The runtime of the sanitizers and the host's libc need more than what ships. */

@@ -10,8 +10,8 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "kernel-glue/boot/disks.h"
+#include "lib/base/str_buffer.h"
 
 enum { BLOCK = 4096, DEVICE_PATH = 32 };
 

@@ -6,8 +6,8 @@
 #include <linux/rtnetlink.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "kernel-glue/netlink/netlink.h"
+#include "lib/base/str_buffer.h"
 
 enum { REQUEST_BYTES = 256, LIST_MAX_BYTES = 16 * 1024 * 1024 };
 /* IFF_* and ARPHRD_*, whose headers clash with libc's. */

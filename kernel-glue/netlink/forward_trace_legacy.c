@@ -7,8 +7,8 @@
 #include <linux/netfilter_ipv4/ip_tables.h>
 #include <linux/netfilter_ipv6/ip6_tables.h>
 
-#include "lib/base/mem.h"
 #include "kernel-glue/netlink/forward_trace.h"
+#include "lib/base/mem.h"
 #include "lib/port/file.h"
 
 uint32_t forward_trace_state(const struct trace_packet *p)

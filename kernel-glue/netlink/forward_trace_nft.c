@@ -8,9 +8,9 @@
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/netlink.h>
 
-#include "lib/base/str_buffer.h"
 #include "kernel-glue/netlink/forward_trace.h"
 #include "kernel-glue/netlink/netlink.h"
+#include "lib/base/str_buffer.h"
 
 enum { REQUEST_BYTES = 1024, LIST_BYTES = 64 * 1024 * 1024, REGISTER_BYTES = 80, IP_BYTES = 40 };
 enum { FIXED = sizeof(struct nfgenmsg) };

@@ -7,8 +7,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "kernel-glue/netlink/netlink.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 
 enum { REQUEST_BYTES = 256, EVENT_BYTES = 8192, EVENTS_PER_CALL = 64 };

@@ -13,8 +13,8 @@
 #include <linux/neighbour.h>
 #include <linux/rtnetlink.h>
 
-#include "lib/base/str_buffer.h"
 #include "kernel-glue/netlink/netlink.h"
+#include "lib/base/str_buffer.h"
 
 enum { REQUEST_BYTES = 1024, ACK = NLM_F_REQUEST | NLM_F_ACK };
 /* Of linux/if_tunnel.h, which clashes with libc's headers. */

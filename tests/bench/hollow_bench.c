@@ -16,15 +16,15 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "drivers/loop/epoll.h"
+#include "drivers/net/socket/socket.h"
 #include "lib/base/assert.h"
 #include "lib/base/kubernetes.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
-#include "drivers/loop/epoll.h"
-#include "drivers/net/socket/socket.h"
+#include "lib/port/file.h"
 #include "machine/agent/status_writer.h"
 #include "node/kubelet/node.h"
-#include "lib/port/file.h"
 #include "tests/bench/hollow/runtime.h"
 #include "tests/bench/hollow/shared_conn.h"
 

@@ -6,9 +6,9 @@
 #ifndef TESTS_FAULT_ATTACH_WORLD_H
 #define TESTS_FAULT_ATTACH_WORLD_H
 
-#include "tests/unit/controlplane/api/api_fixture.h"
 #include "controlplane/controllers/ctl_int.h"
 #include "kube/volume/attachment.h"
+#include "tests/unit/controlplane/api/api_fixture.h"
 
 #define ATTACHMENTS "/apis/storage.k8s.io/v1/volumeattachments"
 #define PODS        "/api/v1/namespaces/default/pods"

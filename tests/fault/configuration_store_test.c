@@ -14,9 +14,9 @@
 
 #include "tests/lib/tree.h"
 
+#include "lib/port/file.h"
 #include "machine/init/operations/configuration.h"
 #include "machine/init/setup/setup_layers.h"
-#include "lib/port/file.h"
 
 enum { FILES_MAX = 8, TEXT_BYTES = 4096 };
 

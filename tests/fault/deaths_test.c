@@ -15,10 +15,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "lib/base/assert.h"
 #include "drivers/netif/netif.h"
 #include "drivers/rules/policy.h"
 #include "drivers/rules/rules.h"
+#include "lib/base/assert.h"
 #include "tests/fault/two_nodes.h"
 #include "tests/lib/needs.h"
 #include "tests/lib/rule_ids.h"

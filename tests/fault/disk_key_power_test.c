@@ -13,9 +13,9 @@
 
 #include "tests/lib/tree.h"
 
-#include "lib/base/log.h"
-#include "kernel-glue/abi/path.h"
 #include "controlplane/keys/volume_key.h"
+#include "kernel-glue/abi/path.h"
+#include "lib/base/log.h"
 #include "lib/port/file.h"
 
 #define OLD "the old passphrase"

@@ -2,11 +2,11 @@
  * Bugs for tests/cluster/ctl/crashes_test.py. The linker puts these wrappers between the unchanged
  * objects of the binary. An object's label PLACE=FAULT triggers one.
  */
+#include "cmd/main/control/standby.h"
+#include "controlplane/controllers/objects/garbage.h"
+#include "controlplane/scheduler/cycle.h"
 #include "lib/base/assert.h"
 #include "lib/base/limits.h"
-#include "controlplane/controllers/objects/garbage.h"
-#include "cmd/main/control/standby.h"
-#include "controlplane/scheduler/cycle.h"
 
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl*,misc-no-recursion,readability-identifier-naming)
  */

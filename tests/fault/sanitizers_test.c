@@ -1,4 +1,5 @@
-/* A sanitized build reports planted errors, each made by a child process. Needs only core/lib/base. */
+/* A sanitized build reports planted errors, each made by a child process. Needs only core/lib/base.
+ */
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -8,9 +8,9 @@
 #include <sys/time.h>
 #include <unistd.h>
 
-#include "lib/base/assert.h"
 #include "drivers/netif/netif.h"
 #include "drivers/rules/rules.h"
+#include "lib/base/assert.h"
 #include "tests/lib/waiting.h"
 
 static const struct net_prefix cluster[] = {{{4, {10, 244}, 0, 0}, 16}, {{6, {0xfd}, 0, 0}, 56}};

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 
 #include "lib/base/str_buffer.h"
-#include "node/ingress/ingress_int.h"
 #include "lib/port/machine_report.h"
+#include "node/ingress/ingress_int.h"
 
 #define SITES   "\"sites\":[{\"port\":80}],"
 #define BACKEND "\"backends\":[{\"service\":\"s\"}]"

@@ -1,4 +1,5 @@
-/* For tests that write service rules without the proxy, which assigns their IDs (lib/port/rules.h). */
+/* For tests that write service rules without the proxy, which assigns their IDs (lib/port/rules.h).
+ */
 #ifndef TESTS_LIB_RULE_IDS_H
 #define TESTS_LIB_RULE_IDS_H
 

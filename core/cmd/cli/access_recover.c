@@ -5,9 +5,9 @@
 #include "cmd/cli/commands.h"
 #include "cmd/cli/config_image.h"
 #include "cmd/cli/input.h"
+#include "controlplane/keys/pki.h"
 #include "lib/codec/pem.h"
 #include "lib/codec/time.h"
-#include "controlplane/keys/pki.h"
 #include "lib/port/file.h"
 
 #define KEY_FILE "recovery.key"

@@ -3,10 +3,10 @@
 
 #include <stdio.h>
 
-#include "lib/base/assert.h"
-#include "lib/base/str.h"
 #include "cmd/cli/args.h"
 #include "cmd/cli/commands.h"
+#include "lib/base/assert.h"
+#include "lib/base/str.h"
 
 enum { COMMANDS_MAX = 128 };
 

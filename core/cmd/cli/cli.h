@@ -19,8 +19,8 @@ struct cli_command {
     const char *arguments, *help;
 };
 
-/* Runs the command that argv[0] and argv[1] name. more: the commands that need core/cmd/main, ended by
- * a NULL word. */
+/* Runs the command that argv[0] and argv[1] name. more: the commands that need core/cmd/main, ended
+ * by a NULL word. */
 int cli_main(const struct cli_command *more, int argc, char **argv);
 
 #endif

@@ -5,11 +5,11 @@
 #include "cmd/cli/commands.h"
 #include "cmd/cli/input.h"
 #include "cmd/cli/terminal.h"
+#include "kube/health/settings.h"
 #include "lib/codec/yaml/yaml.h"
 #include "machine/config/config.h"
 #include "machine/config/config_check.h"
 #include "machine/config/config_mtu.h"
-#include "kube/health/settings.h"
 
 int config_file_read(struct arena *a, const char *path, struct str *ret_text, struct err *err)
 {

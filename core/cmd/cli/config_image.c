@@ -6,10 +6,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "machine/config/config.h"
-#include "machine/config/disk_image/esp.h"
 #include "lib/port/disk_dir.h"
 #include "lib/port/file.h"
+#include "machine/config/config.h"
+#include "machine/config/disk_image/esp.h"
 
 #define BACKUP_FILE "cluster.backup"
 

@@ -6,21 +6,21 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "cmd/cli/args.h"
 #include "cmd/cli/commands.h"
 #include "cmd/cli/config_file.h"
 #include "cmd/cli/config_image.h"
 #include "cmd/cli/input.h"
 #include "cmd/cli/release_key.h"
-#include "lib/codec/passphrase_text.h"
-#include "lib/codec/yaml/yaml.h"
-#include "machine/config/config.h"
 #include "controlplane/keys/passphrase.h"
 #include "controlplane/keys/pki.h"
+#include "controlplane/store/backup/backup.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/passphrase_text.h"
+#include "lib/codec/yaml/yaml.h"
 #include "lib/port/file.h"
 #include "lib/port/workstation.h"
-#include "controlplane/store/backup/backup.h"
+#include "machine/config/config.h"
 
 /* What the owner keeps beside admin.kubeconfig. */
 struct owner_keys {

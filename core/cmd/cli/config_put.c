@@ -8,16 +8,16 @@
 #include <limits.h>
 #include <stdio.h>
 
-#include "lib/base/str_buffer.h"
 #include "cmd/cli/args.h"
 #include "cmd/cli/commands.h"
 #include "cmd/cli/config_file.h"
 #include "cmd/cli/config_image.h"
 #include "cmd/cli/terminal.h"
+#include "lib/base/str_buffer.h"
 #include "lib/codec/yaml/yaml.h"
-#include "machine/config/config.h"
 #include "lib/port/crypto.h"
 #include "lib/port/file.h"
+#include "machine/config/config.h"
 
 static const char *const identity_keys[] = {"ca", "name", "endpoint", "releases", "encryption"};
 enum { IDENTITY_KEYS = sizeof identity_keys / sizeof identity_keys[0], SUFFIX_BYTES = 4 };

@@ -5,10 +5,10 @@
 
 #include "cmd/cli/access.h"
 #include "cmd/cli/commands.h"
-#include "machine/config/config.h"
 #include "lib/port/fd.h"
 #include "lib/port/file.h"
 #include "lib/port/host_cleanup.h"
+#include "machine/config/config.h"
 
 enum { NAMES_MAX_BYTES = 1024 * 1024 };
 

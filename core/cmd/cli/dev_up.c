@@ -11,9 +11,9 @@
 #include "cmd/cli/input.h"
 #include "cmd/cli/token.h"
 #include "cmd/cli/ui.h"
+#include "lib/net/resolve_config.h"
 #include "lib/port/fd.h"
 #include "lib/port/file.h"
-#include "lib/net/resolve_config.h"
 
 #define FIRST_NODE_API DEV_NETWORK "11:6443"
 

@@ -1,13 +1,13 @@
 /* `keelson disk usage`, and `keelson image list` and `remove`. */
 #include "cmd/cli/commands.h"
 #include "cmd/cli/repair.h"
+#include "kube/schema/printers/printers.h"
+#include "kube/volume/deleted_volumes.h"
+#include "kube/volume/storage.h"
 #include "lib/codec/time.h"
 #include "lib/port/deleted_volume.h"
 #include "lib/port/repair.h"
 #include "lib/port/volume_copy_call.h"
-#include "kube/schema/printers/printers.h"
-#include "kube/volume/deleted_volumes.h"
-#include "kube/volume/storage.h"
 
 enum { SHORT_ID_DIGITS = 12 };
 

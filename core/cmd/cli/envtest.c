@@ -7,8 +7,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "lib/base/limits.h"
 #include "cmd/cli/args.h"
+#include "lib/base/limits.h"
 #include "lib/port/fd.h"
 #include "lib/port/file.h"
 #include "lib/port/file_link.h"

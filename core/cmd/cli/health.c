@@ -1,12 +1,12 @@
 /* `keelson health`: reads the objects and prints the report. core/kube/health judges them. */
-#include "lib/base/map.h"
-#include "lib/base/str_buffer.h"
 #include "cmd/cli/commands.h"
 #include "cmd/cli/node.h"
 #include "cmd/cli/session.h"
-#include "kube/machine_api/node_certificates.h"
-#include "lib/codec/time.h"
 #include "kube/health/cluster.h"
+#include "kube/machine_api/node_certificates.h"
+#include "lib/base/map.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/time.h"
 #include "lib/port/crypto.h"
 
 #define NODE_LEASES "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"

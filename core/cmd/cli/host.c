@@ -6,11 +6,11 @@
 
 #include "cmd/cli/input.h"
 #include "cmd/cli/terminal.h"
+#include "controlplane/store/backup/restore.h"
 #include "lib/ipc/cluster_net.h"
 #include "lib/port/file.h"
 #include "lib/port/host_cleanup.h"
 #include "lib/port/workstation.h"
-#include "controlplane/store/backup/restore.h"
 
 #define UNIT             "keelson.service"
 #define DEFAULT_DATA_DIR "/var/lib/keelson"

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "cmd/cli/input.h"
-#include "lib/port/file.h"
 #include "lib/net/http/http_proxy.h"
+#include "lib/port/file.h"
 
 #define SERVICE_ACCOUNT_DIR "/var/run/secrets/kubernetes.io/serviceaccount"
 #define HOST_KUBECONFIG     "/var/lib/keelson/admin.kubeconfig"

@@ -3,8 +3,8 @@
 #include "cmd/cli/repair.h"
 #include "lib/codec/names.h"
 #include "lib/codec/time.h"
-#include "lib/port/workstation.h"
 #include "lib/net/url.h"
+#include "lib/port/workstation.h"
 
 enum { SOURCES_MAX = 4, TEXT_MAX_BYTES = 64 * 1024 * 1024 };
 

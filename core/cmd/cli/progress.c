@@ -2,8 +2,8 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "lib/base/str_buffer.h"
 #include "cmd/cli/terminal.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/workstation.h"
 
 enum { TERMINAL_INTERVAL_MS = 200, LOG_INTERVAL_MS = 5000, TIME_COLUMNS = 12 };

@@ -3,8 +3,8 @@
 #include <errno.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "cmd/cli/upgrade.h"
+#include "lib/base/str_buffer.h"
 #include "lib/codec/archive/tar.h"
 
 enum { INDEX_MAX_BYTES = 64 * 1024, ARENA_BYTES = 4 * 1024 * 1024 };

@@ -1,9 +1,9 @@
 /* See release_key.h. */
 #include "cmd/cli/release_key.h"
 
-#include "lib/base/str_buffer.h"
 #include "cmd/cli/input.h"
 #include "cmd/cli/node.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/crypto.h"
 #include "lib/port/file.h"
 #include "lib/port/signature.h"

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 
 #include "lib/codec/archive/tar_write.h"
+#include "lib/net/url.h"
 #include "lib/port/volume_archive.h"
 #include "lib/port/workstation.h"
-#include "lib/net/url.h"
 
 enum { SORTED_ROWS = 10000, BUFFER_MAX_BYTES = 16 * 1024 * 1024 };
 

@@ -17,13 +17,13 @@
 #include "cmd/cli/restore_in_place.h"
 #include "cmd/cli/stored_backup.h"
 #include "cmd/cli/terminal.h"
+#include "controlplane/store/backup/restore.h"
 #include "lib/codec/passphrase_text.h"
 #include "lib/codec/time.h"
-#include "machine/config/config.h"
-#include "machine/config/config_sources.h"
 #include "lib/port/file.h"
 #include "lib/port/workstation.h"
-#include "controlplane/store/backup/restore.h"
+#include "machine/config/config.h"
+#include "machine/config/config_sources.h"
 
 struct restore {
     const char *file, *image, *data_dir, *config, *passphrase_file;

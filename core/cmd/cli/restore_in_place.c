@@ -1,16 +1,17 @@
 /*
  * Verifies a backup, sends its values to the API or a rescue port, and commits them. The steps are
- * those of controlplane/api/machine/backup_restore.c. Each can be repeated, so a leader change only delays.
+ * those of controlplane/api/machine/backup_restore.c. Each can be repeated, so a leader change only
+ * delays.
  */
 #include "cmd/cli/restore_in_place.h"
 
 #include <time.h>
 
-#include "lib/base/limits.h"
 #include "cmd/cli/objects_backup.h"
-#include "lib/codec/time.h"
 #include "controlplane/store/backup/in_place.h"
 #include "controlplane/store/backup/restore.h"
+#include "lib/base/limits.h"
+#include "lib/codec/time.h"
 #include "lib/net/url.h"
 
 enum { STEP_MS = 2 * 60 * 1000, RESTORE_MS = 20 * 60 * 1000, READY_MS = 30 * 1000 };

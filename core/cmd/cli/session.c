@@ -3,12 +3,12 @@
 
 #include <stdlib.h>
 
-#include "lib/base/backoff.h"
 #include "kube/machine_api/foreign_node.h"
-#include "lib/port/crypto.h"
-#include "lib/port/workstation.h"
+#include "lib/base/backoff.h"
 #include "lib/net/http/http_proxy.h"
 #include "lib/net/url.h"
+#include "lib/port/crypto.h"
+#include "lib/port/workstation.h"
 
 enum {
     RESPONSE_MAX_BYTES = 256 * 1024 * 1024,

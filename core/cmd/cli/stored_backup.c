@@ -5,8 +5,8 @@
 #include <unistd.h>
 
 #include "controlplane/backup/sealed_backups.h"
-#include "lib/base/str_buffer.h"
 #include "controlplane/keys/backup_key.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/disk_dir.h"
 #include "lib/port/file.h"
 

@@ -1,12 +1,13 @@
 /*
- * A backup that a node has encrypted at rest (controlplane/backup/sealed_backups.h), read in its data directory
- * without the node: for when the store is damaged and so there is no API to download it from.
+ * A backup that a node has encrypted at rest (controlplane/backup/sealed_backups.h), read in its
+ * data directory without the node: for when the store is damaged and so there is no API to download
+ * it from.
  */
 #ifndef CLI_STORED_BACKUP_H
 #define CLI_STORED_BACKUP_H
 
-#include "lib/port/disk.h"
 #include "controlplane/store/backup/backup.h"
+#include "lib/port/disk.h"
 
 struct stored_backup {
     struct disk disk;

@@ -3,19 +3,19 @@
 
 #include <sys/stat.h>
 
-#include "lib/base/str_buffer.h"
 #include "cmd/cli/commands.h"
 #include "cmd/cli/config_file.h"
 #include "cmd/cli/node.h"
 #include "cmd/cli/release_key.h"
 #include "cmd/cli/session.h"
+#include "kube/health/cluster.h"
+#include "lib/base/str_buffer.h"
 #include "lib/codec/time.h"
 #include "lib/codec/yaml/yaml.h"
-#include "machine/config/config.h"
-#include "machine/config/config_keys.h"
-#include "kube/health/cluster.h"
 #include "lib/port/crypto.h"
 #include "lib/port/workstation.h"
+#include "machine/config/config.h"
+#include "machine/config/config_keys.h"
 
 #define SECRETS             "/api/v1/namespaces/kube-system/secrets"
 #define API_ENDPOINTS       "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes"

@@ -1,11 +1,11 @@
 /* `keelson ui`: prints a link that logs the caller in to the web console. */
 #include "cmd/cli/ui.h"
 
-#include "controlplane/api/auth/console_login.h"
 #include "cmd/cli/access.h"
 #include "cmd/cli/commands.h"
-#include "lib/codec/pem.h"
+#include "controlplane/api/auth/console_login.h"
 #include "controlplane/keys/pki.h"
+#include "lib/codec/pem.h"
 
 static int export_ca(struct session *s, const char *path, struct err *err)
 {

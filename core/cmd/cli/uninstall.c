@@ -8,14 +8,14 @@
 #include "cmd/cli/commands.h"
 #include "cmd/cli/host.h"
 #include "cmd/cli/terminal.h"
-#include "machine/config/config_sources.h"
 #include "controlplane/keys/disk_key.h"
+#include "controlplane/store/backup/restore.h"
 #include "lib/ipc/own_address.h"
 #include "lib/ipc/role.h"
 #include "lib/port/file.h"
 #include "lib/port/host_cleanup.h"
 #include "lib/port/stored_format.h"
-#include "controlplane/store/backup/restore.h"
+#include "machine/config/config_sources.h"
 
 #define UNIT_BELOW_PREFIX "/lib/systemd/system/keelson.service"
 

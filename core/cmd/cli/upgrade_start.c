@@ -9,10 +9,10 @@
 #include "cmd/cli/node.h"
 #include "cmd/cli/upgrade.h"
 #include "lib/codec/selector.h"
-#include "machine/config/config.h"
 #include "lib/port/crypto.h"
 #include "lib/port/file.h"
 #include "lib/release/manifest.h"
+#include "machine/config/config.h"
 
 enum { CREATE_TIMEOUT_MS = 2 * 60 * 1000 };
 

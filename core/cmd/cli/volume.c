@@ -4,11 +4,11 @@
 #include "cmd/cli/commands.h"
 #include "cmd/cli/input.h"
 #include "cmd/cli/repair.h"
+#include "kube/volume/storage.h"
+#include "kube/volume/volume_encryption.h"
 #include "lib/codec/archive/decompress.h"
 #include "lib/codec/quantity.h"
 #include "lib/port/volume_import.h"
-#include "kube/volume/storage.h"
-#include "kube/volume/volume_encryption.h"
 
 enum { READ_BYTES = 64 * 1024, BIND_TIMEOUT_MS = 2 * 60 * 1000 };
 

@@ -1,12 +1,12 @@
 /* `keelson volume undelete` and `purge`. See kube/volume/deleted_volumes.h. */
 #include "cmd/cli/commands.h"
 #include "cmd/cli/repair.h"
-#include "lib/codec/json_format.h"
-#include "lib/port/deleted_volume.h"
 #include "kube/volume/data_disks.h"
 #include "kube/volume/deleted_volumes.h"
 #include "kube/volume/storage.h"
 #include "kube/volume/volume_encryption.h"
+#include "lib/codec/json_format.h"
+#include "lib/port/deleted_volume.h"
 
 enum { BIND_TIMEOUT_MS = 2 * 60 * 1000 };
 

@@ -2,8 +2,8 @@
 #include "kube/object_restore/volume_restore.h"
 #include "cmd/cli/commands.h"
 #include "cmd/cli/repair.h"
-#include "lib/codec/time.h"
 #include "kube/volume/volume_backup.h"
+#include "lib/codec/time.h"
 
 struct restore {
     const char *words[1]; /* the claim */

@@ -6,8 +6,8 @@
  *   settings.h   what its flags mean; features.h: those that choose plugins and APIs
  *   flags.h      Go's command lines, and their --help
  *
- * cmd/main/envtest_main.c runs both, and cmd/cli/envtest.c makes their links to the binary. controlplane/api/envtest.h
- * has what differs in the API.
+ * cmd/main/envtest_main.c runs both, and cmd/cli/envtest.c makes their links to the binary.
+ * controlplane/api/envtest.h has what differs in the API.
  */
 #ifndef ENVTEST_ENVTEST_H
 #define ENVTEST_ENVTEST_H

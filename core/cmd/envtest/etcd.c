@@ -4,10 +4,10 @@
 #include <limits.h>
 
 #include "lib/base/limits.h"
-#include "lib/port/fd.h"
-#include "lib/port/file.h"
 #include "lib/net/http/http_server.h"
 #include "lib/net/http/http_url.h"
+#include "lib/port/fd.h"
+#include "lib/port/file.h"
 
 enum { BACKLOG = 64 };
 

@@ -1,17 +1,17 @@
 /* See server.h. The steps are in reverse order. */
 #include "cmd/envtest/server.h"
 
+#include "cmd/envtest/etcd.h"
 #include "controlplane/api/audit/backends.h"
+#include "controlplane/frontend/control_front.h"
+#include "controlplane/store/format.h"
 #include "lib/base/log.h"
 #include "lib/base/mem_cache.h"
-#include "cmd/envtest/etcd.h"
-#include "controlplane/frontend/control_front.h"
 #include "lib/ipc/disable.h"
 #include "lib/ipc/outbound_client.h"
 #include "lib/port/disk_dir.h"
 #include "lib/port/file.h"
 #include "lib/port/zone_dir.h"
-#include "controlplane/store/format.h"
 
 enum { BACKLOG = 1024, ETCD_TIMEOUT_MS = 10 * 1000 };
 enum { HISTORY_AGE_MS = 5 * 60 * 1000, HISTORY_BYTES = 16 * 1024 * 1024 };

@@ -1,13 +1,13 @@
 /* See settings.h. */
 #include "cmd/envtest/settings.h"
 
-#include "lib/codec/yaml/yaml.h"
-#include "machine/config/config.h"
 #include "cmd/envtest/etcd.h"
 #include "cmd/envtest/features.h"
+#include "lib/codec/yaml/yaml.h"
 #include "lib/port/fd.h"
 #include "lib/port/file.h"
 #include "lib/port/token_key.h"
+#include "machine/config/config.h"
 
 enum { FILE_MAX_BYTES = 1024 * 1024, MAX_KEYS = 64, DEFAULT_PORT = 6443, STANDARD_OUTPUT = 1 };
 

@@ -2,8 +2,8 @@
 #ifndef ENVTEST_SETTINGS_H
 #define ENVTEST_SETTINGS_H
 
-#include "controlplane/api/envtest.h"
 #include "cmd/envtest/flags.h"
+#include "controlplane/api/envtest.h"
 #include "lib/ipc/cluster_net.h"
 #include "lib/port/tls.h"
 

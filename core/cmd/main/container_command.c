@@ -3,14 +3,14 @@
 
 #include <string.h>
 
-#include "lib/base/mem.h"
 #include "cmd/cli/args.h"
 #include "cmd/cli/terminal.h"
-#include "machine/init/container.h"
+#include "cmd/main/host.h"
 #include "kernel-glue/abi/inherited.h"
 #include "kernel-glue/boot/spawn.h"
-#include "cmd/main/host.h"
+#include "lib/base/mem.h"
 #include "lib/port/container_image.h"
+#include "machine/init/container.h"
 
 static bool has_flag(int argc, char **argv, const char *flag)
 {

@@ -10,19 +10,19 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "cmd/envtest/envtest.h"
 #include "controlplane/api/local.h"
-#include "lib/base/kubernetes.h"
-#include "lib/base/log.h"
 #include "controlplane/controllers/selected.h"
 #include "drivers/loop/epoll.h"
 #include "drivers/net/socket/socket.h"
 #include "drivers/tls/openssl/allocator.h"
-#include "cmd/envtest/envtest.h"
-#include "machine/init/machine.h"
 #include "kernel-glue/abi/inherited.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/boot/confine.h"
+#include "lib/base/kubernetes.h"
+#include "lib/base/log.h"
 #include "lib/port/file.h"
+#include "machine/init/machine.h"
 
 #define COLLECT_VARIABLE "KEELSON_ENVTEST_GC"
 

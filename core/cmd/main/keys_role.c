@@ -1,8 +1,8 @@
 /* See keys_role.h. */
 #include "cmd/main/keys_role.h"
 
-#include "drivers/tpm/tpm.h"
 #include "controlplane/keys/server/keys_server.h"
+#include "drivers/tpm/tpm.h"
 
 int keys_run(struct role_env *env, struct err *err)
 {

@@ -1,4 +1,5 @@
-/* The process `keys`: runs the keys service (controlplane/keys/server/keys_server.h) with the TPM. */
+/* The process `keys`: runs the keys service (controlplane/keys/server/keys_server.h) with the TPM.
+ */
 #ifndef MAIN_KEYS_ROLE_H
 #define MAIN_KEYS_ROLE_H
 

@@ -4,11 +4,11 @@
 #include <errno.h>
 #include <unistd.h>
 
-#include "lib/base/log.h"
 #include "kernel-glue/boot/clock.h"
 #include "kernel-glue/boot/confine.h"
-#include "lib/ipc/role_rights.h"
 #include "kube/logs/log_files.h"
+#include "lib/base/log.h"
+#include "lib/ipc/role_rights.h"
 #include "lib/port/file.h"
 
 enum { RECORD_MAX_BYTES = 8192, TURN_MAX_RECORDS = 256, BATCH_BYTES = 16 * 1024 };

@@ -6,15 +6,15 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "lib/base/arena.h"
-#include "lib/base/str_buffer.h"
 #include "cmd/cli/args.h"
 #include "drivers/boot/sysfs.h"
 #include "drivers/install/raw_disk.h"
 #include "drivers/install/running_node.h"
-#include "machine/install/migration.h"
+#include "lib/base/arena.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/disk_layout.h"
 #include "lib/port/file.h"
+#include "machine/install/migration.h"
 
 enum { ARENA_BYTES = 4 * MIGRATION_FILE_MAX_BYTES };
 

@@ -4,8 +4,8 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "lib/base/log.h"
 #include "controlplane/join/offline_open.h"
+#include "lib/base/log.h"
 #include "lib/ipc/role_exit.h"
 #include "lib/port/secret_dir.h"
 #include "lib/port/secret_file.h"

@@ -1,5 +1,5 @@
-/* Gives a role's process its key for secret files (lib/port/secret_file.h), and encrypts the files that
- * it has: at its start, and when the node's stored format rises. */
+/* Gives a role's process its key for secret files (lib/port/secret_file.h), and encrypts the files
+ * that it has: at its start, and when the node's stored format rises. */
 #ifndef MAIN_ROLE_SECRETS_H
 #define MAIN_ROLE_SECRETS_H
 

@@ -1,6 +1,6 @@
 /*
- * What differs when the API server stands in for a bare kube-apiserver (core/cmd/envtest): it has only
- * upstream's groups, paths, objects and admission, and flags choose among those.
+ * What differs when the API server stands in for a bare kube-apiserver (core/cmd/envtest): it has
+ * only upstream's groups, paths, objects and admission, and flags choose among those.
  *
  * No configuration leads here. Only the program kube-apiserver sets api_options.envtest, and
  * without it each function below returns what holds in a real cluster.

@@ -1,6 +1,6 @@
 /*
- * What the API server's clients share (lib/net/client_pool.h). A pool that runs short becomes a note
- * in `keelson health` and the web console, with its largest holder.
+ * What the API server's clients share (lib/net/client_pool.h). A pool that runs short becomes a
+ * note in `keelson health` and the web console, with its largest holder.
  */
 #ifndef API_POOLS_H
 #define API_POOLS_H

@@ -14,8 +14,8 @@
 #include "controlplane/api/status.h"
 #include "controlplane/api/verbs/write_release.h"
 #include "controlplane/api/write.h"
-#include "lib/base/str_buffer.h"
 #include "controlplane/store/backup/in_place.h"
+#include "lib/base/str_buffer.h"
 
 enum { WARNINGS_BYTES = 16 * 1024 }; /* of one response; upstream's limit is 4,096 characters */
 enum {

@@ -6,8 +6,8 @@
 #define API_REQUEST_METRICS_H
 
 #include "controlplane/api/request.h"
-#include "lib/base/map.h"
 #include "kube/client/request_metrics.h"
+#include "lib/base/map.h"
 
 struct api_request_metrics { /* all zero: empty */
     struct map by_labels;

@@ -5,9 +5,9 @@
 #include "controlplane/api/machine/backups.h"
 #include "controlplane/backup/backups.h"
 #include "controlplane/backup/copy.h"
+#include "kube/client/controller.h"
 #include "lib/base/backoff.h"
 #include "lib/base/map.h"
-#include "kube/client/controller.h"
 
 enum { BACKUPS_CHECK_MS = 30 * 1000, BACKUP_NAME_BYTES = 64 };
 

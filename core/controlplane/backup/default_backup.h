@@ -6,8 +6,8 @@
 #ifndef BACKUP_DEFAULT_BACKUP_H
 #define BACKUP_DEFAULT_BACKUP_H
 
-#include "kube/client/controller.h"
 #include "controlplane/store/store.h"
+#include "kube/client/controller.h"
 
 #define DEFAULT_BACKUP_NAME "default"
 #define BACKUPS_PATH        "/apis/machine.keelson.dev/v1alpha1/backups"

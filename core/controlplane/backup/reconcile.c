@@ -11,13 +11,13 @@
 #include "controlplane/backup/default_backup.h"
 #include "controlplane/backup/uploads.h"
 #include "controlplane/backup/volumes.h"
+#include "controlplane/store/backup/in_place.h"
+#include "controlplane/store/format.h"
 #include "lib/base/mem.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/cron.h"
 #include "lib/codec/time.h"
 #include "lib/port/zone_dir.h"
-#include "controlplane/store/backup/in_place.h"
-#include "controlplane/store/format.h"
 
 enum {
     SLEEP_MAX_MS = 600 * 1000,

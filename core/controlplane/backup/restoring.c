@@ -3,6 +3,8 @@
 
 #include "controlplane/backup/backup_dir.h"
 #include "controlplane/backup/restore_order.h"
+#include "controlplane/store/backup/in_place.h"
+#include "controlplane/store/disk/hard.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
@@ -11,8 +13,6 @@
 #include "lib/ipc/role_exit.h"
 #include "lib/port/disk_dir.h"
 #include "lib/port/file.h"
-#include "controlplane/store/backup/in_place.h"
-#include "controlplane/store/disk/hard.h"
 
 #define SET_ASIDE_FILE "restore-required"
 

@@ -1,8 +1,9 @@
 /*
- * What `control` does for a restore in place (controlplane/store/backup/in_place.h). It restarts when the state
- * has been replaced, so that no cache or controller outlives it. It discards what a client has
- * staged and abandoned. And it performs an order from the rescue port (controlplane/backup/restore_order.h),
- * in a process that does nothing else; after a power cut, the next one repeats that.
+ * What `control` does for a restore in place (controlplane/store/backup/in_place.h). It restarts
+ * when the state has been replaced, so that no cache or controller outlives it. It discards what a
+ * client has staged and abandoned. And it performs an order from the rescue port
+ * (controlplane/backup/restore_order.h), in a process that does nothing else; after a power cut,
+ * the next one repeats that.
  */
 #ifndef BACKUP_RESTORING_H
 #define BACKUP_RESTORING_H

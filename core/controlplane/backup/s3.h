@@ -6,9 +6,9 @@
 #define BACKUP_S3_H
 
 #include "lib/codec/json.h"
+#include "lib/net/http/url_client.h"
 #include "lib/port/crypto.h"
 #include "lib/port/md5.h"
-#include "lib/net/http/url_client.h"
 
 struct s3_bucket;
 

@@ -4,13 +4,13 @@
 #include <stdatomic.h>
 #include <stdio.h>
 
+#include "controlplane/store/backup/backup.h"
+#include "controlplane/store/disk/format.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "lib/base/thread.h"
 #include "lib/port/disk_replace.h"
 #include "lib/port/secret_file.h"
-#include "controlplane/store/backup/backup.h"
-#include "controlplane/store/disk/format.h"
 
 #define MAGIC         "KEELSEA1"
 #define MAGIC_AT_REST "KEELSEA2"

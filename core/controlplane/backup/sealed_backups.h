@@ -1,9 +1,9 @@
 /*
  * A directory of backups that encrypts those without a passphrase, if the process has a key for
- * secret files (lib/port/secret_file.h). Its users see the names and bytes of the backups themselves.
- * One with a passphrase is stored as it is, so that it can be restored from the disk of a dead
- * node. A file that is written as SEALED_BACKUPS_AT_REST is always encrypted, whatever it holds,
- * with the key of sealed_backups_set_key; its magic is "KEELSEA2".
+ * secret files (lib/port/secret_file.h). Its users see the names and bytes of the backups
+ * themselves. One with a passphrase is stored as it is, so that it can be restored from the disk of
+ * a dead node. A file that is written as SEALED_BACKUPS_AT_REST is always encrypted, whatever it
+ * holds, with the key of sealed_backups_set_key; its magic is "KEELSEA2".
  *
  * An encrypted file is named NAME.sealed: "KEELSEA1", 32 bytes of salt, and the backup in chunks of
  * 64 KiB. Each is a random nonce, the chunk under AES-256-GCM with its index authenticated, and the

@@ -2,10 +2,10 @@
 #include "controlplane/backup/volumes_int.h"
 
 #include "controlplane/backup/uploads.h"
-#include "lib/base/limits.h"
-#include "lib/base/mem.h"
 #include "kube/volume/storage.h"
 #include "kube/volume/volume_backup.h"
+#include "lib/base/limits.h"
+#include "lib/base/mem.h"
 
 enum { WAIT_MS = 100, GATHER_MS = 100 };
 

@@ -9,8 +9,8 @@
 #ifndef BACKUP_VOLUMES_H
 #define BACKUP_VOLUMES_H
 
-#include "kube/client/controller.h"
 #include "controlplane/store/store.h"
+#include "kube/client/controller.h"
 
 struct volume_backups;
 

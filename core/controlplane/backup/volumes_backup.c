@@ -11,16 +11,16 @@
 
 #include "controlplane/backup/default_backup.h"
 #include "controlplane/backup/volumes_int.h"
+#include "controlplane/store/backup/backup.h"
+#include "kube/volume/storage.h"
+#include "kube/volume/volume_backup.h"
+#include "kube/volume/volume_encryption.h"
 #include "lib/base/map.h"
 #include "lib/base/mem.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/selector.h"
 #include "lib/codec/time.h"
 #include "lib/port/crypto.h"
-#include "kube/volume/storage.h"
-#include "kube/volume/volume_backup.h"
-#include "kube/volume/volume_encryption.h"
-#include "controlplane/store/backup/backup.h"
 
 enum { PASSWORD_BYTES = 24, DIRECTORY_ID_BYTES = 4, MAX_REMOVED = 1000, NAME_BYTES = 320 };
 

@@ -8,10 +8,10 @@
  * later is left to the owner: nobody has asked for its older data.
  */
 #include "controlplane/backup/volumes_int.h"
-#include "lib/codec/time.h"
+#include "controlplane/store/backup/in_place.h"
 #include "kube/volume/storage.h"
 #include "kube/volume/volume_backup.h"
-#include "controlplane/store/backup/in_place.h"
+#include "lib/codec/time.h"
 
 static struct str request_of(const struct json *volume)
 {

@@ -7,10 +7,10 @@
  * no pod has written to the volume when a node repeats a restore.
  */
 #include "controlplane/backup/volumes_int.h"
-#include "lib/base/str_buffer.h"
-#include "lib/codec/time.h"
 #include "kube/volume/storage.h"
 #include "kube/volume/volume_backup.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/time.h"
 
 static void set_hold(struct volume_pass *x, const struct json *claim, bool held)
 {

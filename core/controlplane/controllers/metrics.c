@@ -1,8 +1,8 @@
 /* See metrics.h. */
 #include "controlplane/controllers/metrics.h"
 
-#include "kube/client/queue_metrics.h"
 #include "controlplane/controllers/ctl_int.h"
+#include "kube/client/queue_metrics.h"
 
 void ctl_write_metrics(const struct ctl *c, struct buf *out)
 {

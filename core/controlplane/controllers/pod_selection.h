@@ -3,8 +3,8 @@
 #ifndef CTL_POD_SELECTION_H
 #define CTL_POD_SELECTION_H
 
-#include "kube/client/selector_index.h"
 #include "controlplane/controllers/ctl_int.h"
+#include "kube/client/selector_index.h"
 
 /* A unit whose keys ("namespace/name") select pods; its struct embeds this as the first member. */
 struct selecting {

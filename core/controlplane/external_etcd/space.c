@@ -3,9 +3,9 @@
  * revision of one interval ago. A compaction that fails and a write that is rejected for lack of
  * space are logged, and reported through store_stats.
  */
+#include "controlplane/external_etcd/mirror_int.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
-#include "controlplane/external_etcd/mirror_int.h"
 
 static void on_response(void *ctx, struct str bytes)
 {

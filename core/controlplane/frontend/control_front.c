@@ -2,9 +2,9 @@
 #include "controlplane/frontend/control_front.h"
 
 #include "controlplane/api/problems.h"
+#include "controlplane/keys/rotation/certificate_usage.h"
 #include "lib/base/log.h"
 #include "lib/base/mem.h"
-#include "controlplane/keys/rotation/certificate_usage.h"
 #include "lib/ipc/front_link.h"
 
 struct control_front {

@@ -5,10 +5,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "lib/base/str_buffer.h"
-#include "lib/codec/json.h"
 #include "controlplane/frontend/front_int.h"
 #include "controlplane/frontend/summary_metrics.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/json.h"
 #include "lib/net/conn_claim.h"
 #include "lib/net/url.h"
 

@@ -9,8 +9,8 @@
  * A navigation cannot have the headers of the second kind, but the console's own requests do. Their
  * responses must therefore not be cached, where a later navigation would find them.
  */
-#include "lib/base/assert.h"
 #include "controlplane/frontend/front_int.h"
+#include "lib/base/assert.h"
 
 #define SANDBOX "sandbox allow-scripts allow-forms allow-popups allow-modals allow-downloads"
 

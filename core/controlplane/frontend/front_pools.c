@@ -1,6 +1,6 @@
 /* Admits requests to what the clients of one front share, and reports shortages to control. */
-#include "lib/base/str_buffer.h"
 #include "controlplane/frontend/front_int.h"
+#include "lib/base/str_buffer.h"
 #include "lib/net/conn_claim.h"
 
 enum {

@@ -1,6 +1,6 @@
 /* Sets a front up: its link to control, and its listener. */
-#include "lib/base/log.h"
 #include "controlplane/frontend/front_int.h"
+#include "lib/base/log.h"
 
 int front_init(struct front *f, struct loop *loop, struct net net)
 {

@@ -2,10 +2,10 @@
  * Serves the web console's files under /ui/. They are the same for everybody, so this needs neither
  * credentials nor `control`.
  */
-#include "lib/base/str_buffer.h"
-#include "lib/codec/archive/decompress.h"
 #include "controlplane/frontend/front_int.h"
 #include "controlplane/frontend/ui_files.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/archive/decompress.h"
 
 #define ROOT "/ui/"
 

@@ -1,11 +1,11 @@
 /* See reverse_tunnels.h. */
 #include "controlplane/frontend/reverse_tunnels.h"
 
+#include "kube/machine_api/endpoint_address.h"
 #include "lib/base/log.h"
 #include "lib/base/map.h"
 #include "lib/base/str_buffer.h"
 #include "lib/ipc/role_link.h"
-#include "kube/machine_api/endpoint_address.h"
 #include "lib/net/conn_claim.h"
 #include "lib/net/mux.h"
 

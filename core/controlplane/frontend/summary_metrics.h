@@ -1,4 +1,5 @@
-/* metrics.k8s.io for a kubelet that has only upstream's endpoints (kube/machine_api/foreign_node.h). */
+/* metrics.k8s.io for a kubelet that has only upstream's endpoints
+ * (kube/machine_api/foreign_node.h). */
 #ifndef FRONT_SUMMARY_METRICS_H
 #define FRONT_SUMMARY_METRICS_H
 
@@ -11,8 +12,8 @@ struct summary_source {
 };
 
 /* The list that our kubelet would return for the query of /usage/nodes or /usage/pods
- * (node/kubelet/server/metrics.c). What has not been measured yet is left out. NULL: the query is invalid,
- * or the arena has failed. */
+ * (node/kubelet/server/metrics.c). What has not been measured yet is left out. NULL: the query is
+ * invalid, or the arena has failed. */
 struct json *summary_metrics_list(struct arena *a, const struct summary_source *from,
                                   struct str query);
 

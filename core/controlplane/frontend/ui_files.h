@@ -1,4 +1,5 @@
-/* The files of the web console, the setup page and the rescue page, which image/toolchain/ui generates. */
+/* The files of the web console, the setup page and the rescue page, which image/toolchain/ui
+ * generates. */
 #ifndef FRONT_UI_FILES_H
 #define FRONT_UI_FILES_H
 

@@ -9,10 +9,10 @@
  */
 #include "controlplane/join/api_search.h"
 
-#include "lib/base/log.h"
-#include "lib/base/mem.h"
 #include "controlplane/join/candidates.h"
 #include "controlplane/join/find.h"
+#include "lib/base/log.h"
+#include "lib/base/mem.h"
 
 enum {
     START_MS = 2000, /* a failover to another known server needs no search */

@@ -1,6 +1,6 @@
 /*
- * Queries the LAN for control plane nodes by multicast DNS (lib/net/mdns.h): on every interface and in
- * both families, after 1, 2, 4 and then every 8 seconds. Anyone can respond, so a response only
+ * Queries the LAN for control plane nodes by multicast DNS (lib/net/mdns.h): on every interface and
+ * in both families, after 1, 2, 4 and then every 8 seconds. Anyone can respond, so a response only
  * says where to try.
  */
 #ifndef JOIN_BROWSE_H

@@ -1,10 +1,10 @@
 /* See candidates.h. */
 #include "controlplane/join/candidates.h"
 
-#include "lib/base/backoff.h"
-#include "lib/base/mem.h"
 #include "controlplane/join/browse.h"
 #include "controlplane/join/lookup.h"
+#include "lib/base/backoff.h"
+#include "lib/base/mem.h"
 
 enum { LOOKUP_FIRST_MS = 2000, LOOKUP_MAX_MS = 30 * 1000 };
 

@@ -1,12 +1,12 @@
-/* Keeps the annotations of kube/machine_api/node_certificates.h on a kubelet's own Node, and fetches the
- * trust bundle when the control plane asks for that. */
+/* Keeps the annotations of kube/machine_api/node_certificates.h on a kubelet's own Node, and
+ * fetches the trust bundle when the control plane asks for that. */
 #ifndef JOIN_CERTIFICATE_REPORT_H
 #define JOIN_CERTIFICATE_REPORT_H
 
-#include "lib/base/backoff.h"
+#include "controlplane/join/api_client.h"
 #include "kube/client/cache.h"
 #include "kube/machine_api/node_certificates.h"
-#include "controlplane/join/api_client.h"
+#include "lib/base/backoff.h"
 
 struct certificate_report { /* zeroed at first; the members are the module's */
     struct role_env *env;

@@ -2,8 +2,8 @@
 #ifndef JOIN_CLUSTER_LEARN_H
 #define JOIN_CLUSTER_LEARN_H
 
-#include "lib/base/backoff.h"
 #include "kube/client/client.h"
+#include "lib/base/backoff.h"
 #include "lib/ipc/role_env.h"
 
 /* Passes the cluster's values to the supervisor. 0: this process has them already. -E_AGAIN: it is

@@ -1,8 +1,8 @@
 /* See cluster_record.h. */
 #include "controlplane/join/cluster_record.h"
 
-#include "lib/base/log.h"
 #include "controlplane/join/cluster_learn.h"
+#include "lib/base/log.h"
 
 #define KEY "!cluster-network"
 

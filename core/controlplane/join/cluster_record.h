@@ -1,13 +1,13 @@
 /*
- * The cluster's CIDRs and domain (lib/ipc/cluster_net.h) in the store, under a key that the API does
- * not serve. The leader of an empty store writes those of its keelson.yaml before any object. The
- * defaults are not written, so a store with objects and without the key has the defaults.
+ * The cluster's CIDRs and domain (lib/ipc/cluster_net.h) in the store, under a key that the API
+ * does not serve. The leader of an empty store writes those of its keelson.yaml before any object.
+ * The defaults are not written, so a store with objects and without the key has the defaults.
  */
 #ifndef JOIN_CLUSTER_RECORD_H
 #define JOIN_CLUSTER_RECORD_H
 
-#include "lib/ipc/role_env.h"
 #include "controlplane/store/store.h"
+#include "lib/ipc/role_env.h"
 
 struct cluster_record { /* zeroed at first; it must outlive the store */
     bool settled;       /* start.cluster is the cluster's, so objects may be created */

@@ -12,13 +12,13 @@
  */
 #include "controlplane/join/dns_identity.h"
 
+#include "controlplane/join/identity_share.h"
+#include "controlplane/join/join_files.h"
+#include "controlplane/join/join_request.h"
 #include "lib/base/backoff.h"
 #include "lib/base/identities.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
-#include "controlplane/join/identity_share.h"
-#include "controlplane/join/join_files.h"
-#include "controlplane/join/join_request.h"
 
 #define FILE_NAME "dns.pem"
 

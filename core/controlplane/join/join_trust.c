@@ -3,9 +3,9 @@
  * certificate that has expired or whose CA was revoked. The server proves itself to the bundle
  * that the node has, through cross-certificates if that is old.
  */
-#include "lib/base/log.h"
-#include "kube/machine_api/node_certificates.h"
 #include "controlplane/join/join_int.h"
+#include "kube/machine_api/node_certificates.h"
+#include "lib/base/log.h"
 #include "lib/port/file.h"
 
 enum { REFRESH_MS = 60 * 60 * 1000, RETRY_MS = 60 * 1000, TIMEOUT_MS = 10 * 1000 };

@@ -4,10 +4,10 @@
 #include <stdio.h>
 
 #include "controlplane/api/local.h"
+#include "controlplane/join/candidates.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/codec/json_format.h"
-#include "controlplane/join/candidates.h"
 
 #define MEMBERS "/apis/machine.keelson.dev/v1alpha1/members"
 

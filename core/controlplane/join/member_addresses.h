@@ -1,18 +1,19 @@
 /*
  * Keeps the members of the store connected when their addresses change, with or without quorum.
  *
- * While a member is not connected, the transport (controlplane/store/peers/peers.h) gets hints: the candidates
- * of candidates.h, from store.peers and the LAN, and the addresses of the other members, for those
- * that have swapped them. Once a member has proven itself at a new address, that is written to its
- * Member, which the leader applies to the membership (controlplane/controllers/nodes/members.c). Every member does so,
- * since the leader may be the one that cannot find it.
+ * While a member is not connected, the transport (controlplane/store/peers/peers.h) gets hints: the
+ * candidates of candidates.h, from store.peers and the LAN, and the addresses of the other members,
+ * for those that have swapped them. Once a member has proven itself at a new address, that is
+ * written to its Member, which the leader applies to the membership
+ * (controlplane/controllers/nodes/members.c). Every member does so, since the leader may be the one
+ * that cannot find it.
  */
 #ifndef JOIN_MEMBER_ADDRESSES_H
 #define JOIN_MEMBER_ADDRESSES_H
 
 #include "controlplane/api/api.h"
-#include "lib/ipc/role_env.h"
 #include "controlplane/store/peers/peers.h"
+#include "lib/ipc/role_env.h"
 
 struct member_addresses;
 

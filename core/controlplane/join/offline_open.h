@@ -1,4 +1,5 @@
-/* Opens a role's offline copies (kube/client/offline.h), in the subdirectory `offline` of its own. */
+/* Opens a role's offline copies (kube/client/offline.h), in the subdirectory `offline` of its own.
+ */
 #ifndef JOIN_OFFLINE_OPEN_H
 #define JOIN_OFFLINE_OPEN_H
 

@@ -1,6 +1,7 @@
 /*
- * A worker's side of controlplane/frontend/reverse_tunnels.h: a carrier connection to each API server, whose
- * streams lead to this machine's kubelet and nowhere else. One that breaks is made again.
+ * A worker's side of controlplane/frontend/reverse_tunnels.h: a carrier connection to each API
+ * server, whose streams lead to this machine's kubelet and nowhere else. One that breaks is made
+ * again.
  */
 #ifndef JOIN_REVERSE_TUNNEL_H
 #define JOIN_REVERSE_TUNNEL_H

@@ -1,7 +1,7 @@
 /*
- * The key that encrypts backups at rest on this node (controlplane/backup/sealed_backups.h). Its file lies
- * beside the key that wraps the store's, so a copy of the store's directory reveals no backup, and
- * a TPM protects it like any private key. It never leaves the node.
+ * The key that encrypts backups at rest on this node (controlplane/backup/sealed_backups.h). Its
+ * file lies beside the key that wraps the store's, so a copy of the store's directory reveals no
+ * backup, and a TPM protects it like any private key. It never leaves the node.
  */
 #ifndef KEYS_BACKUP_KEY_H
 #define KEYS_BACKUP_KEY_H

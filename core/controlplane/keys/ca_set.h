@@ -14,8 +14,8 @@
 #ifndef KEYS_CA_SET_H
 #define KEYS_CA_SET_H
 
-#include "lib/base/arena.h"
 #include "controlplane/keys/pki.h"
+#include "lib/base/arena.h"
 
 /* In the directory of `keys`, from the first rotation on: the text, a line feed, and the keys. */
 #define CA_SET_FILE "ca.set"

@@ -1,8 +1,8 @@
 /* What needs the private keys of a set of CAs. See ca_set.h. */
-#include "lib/base/str_buffer.h"
-#include "lib/codec/pem.h"
 #include "controlplane/keys/ca_set.h"
 #include "controlplane/keys/secret_buf.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/pem.h"
 
 /* The PEM block of the certificate's private key; empty if there is none. */
 static struct str find_key(struct str cert_pem, struct str keys_pem)

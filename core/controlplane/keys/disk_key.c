@@ -1,8 +1,8 @@
 /* See disk_key.h. */
 #include "controlplane/keys/disk_key.h"
 
-#include "lib/base/log.h"
 #include "controlplane/keys/disk_passphrase.h"
+#include "lib/base/log.h"
 #include "lib/port/fd.h"
 #include "lib/port/file.h"
 

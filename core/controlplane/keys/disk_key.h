@@ -1,6 +1,6 @@
 /*
- * The disk key: 32 random bytes that encrypt the node's secret files (lib/port/secret_file.h). These
- * files of the data directory hold it:
+ * The disk key: 32 random bytes that encrypt the node's secret files (lib/port/secret_file.h).
+ * These files of the data directory hold it:
  *
  *   disk-key/sealed, disk-key/copy   sealed by the TPM, as lib/port/tpm.h returns it
  *   disk-key/recovery                under the recovery passphrase (disk_passphrase.h)

@@ -3,11 +3,11 @@
 
 #include <stddef.h>
 
+#include "controlplane/store/disk/format.h"
 #include "lib/base/log.h"
 #include "lib/codec/passphrase_text.h"
 #include "lib/port/file.h"
 #include "lib/port/key_wrap.h"
-#include "controlplane/store/disk/format.h"
 
 #define MAGIC "keelson-recovery-1\n"
 

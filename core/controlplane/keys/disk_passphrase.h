@@ -8,11 +8,10 @@
  *   1 byte     1 if the passphrase is backup.passphrase, else 0
  *   4 bytes    rounds, big-endian
  *   16 bytes   salt
- *   60 bytes   the disk key, wrapped (lib/port/key_wrap.h) with PBKDF2-HMAC-SHA-256 of the passphrase;
- *              the fields above are authenticated
- *   32 bytes   HMAC(HMAC(disk key, the fields above), passphrase), so that a node that has the disk
- *              key recognizes its passphrase without PBKDF2
- *   32 bytes   HMAC(disk key, the fields above), so that it notices damage without the passphrase
+ *   60 bytes   the disk key, wrapped (lib/port/key_wrap.h) with PBKDF2-HMAC-SHA-256 of the
+ * passphrase; the fields above are authenticated 32 bytes   HMAC(HMAC(disk key, the fields above),
+ * passphrase), so that a node that has the disk key recognizes its passphrase without PBKDF2 32
+ * bytes   HMAC(disk key, the fields above), so that it notices damage without the passphrase
  */
 #ifndef KEYS_DISK_PASSPHRASE_H
 #define KEYS_DISK_PASSPHRASE_H

@@ -1,8 +1,8 @@
 /* See proxy_ca.h. */
 #include "controlplane/keys/proxy_ca.h"
 
-#include "lib/base/str_buffer.h"
 #include "controlplane/keys/secret_buf.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/crypto_derive.h"
 
 enum { NAME_BYTES = 64, NAME_HASH_BYTES = 4 };

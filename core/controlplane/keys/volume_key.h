@@ -4,8 +4,8 @@
  * has these fields, each of a fixed size. One that is absent holds zeros.
  *
  *   "keelson-volume-key-1\n"
- *    92 bytes   the key, wrapped (lib/port/key_wrap.h) with the key of the node that last had the disk
- *   164 bytes   the passphrase's record (disk_passphrase.h) of the last such node that had one
+ *    92 bytes   the key, wrapped (lib/port/key_wrap.h) with the key of the node that last had the
+ * disk 164 bytes   the passphrase's record (disk_passphrase.h) of the last such node that had one
  *    92 bytes   the key, wrapped with the key in that record
  *    32 bytes   SHA-256 of the fields above
  *

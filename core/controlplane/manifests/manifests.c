@@ -2,12 +2,12 @@
 #include "controlplane/manifests/manifests.h"
 
 #include "controlplane/api/local.h"
+#include "kube/client/event_recorder.h"
+#include "kube/client/user_object.h"
 #include "lib/base/backoff.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/base/mem.h"
-#include "kube/client/event_recorder.h"
-#include "kube/client/user_object.h"
 #include "lib/ipc/operation.h"
 #include "lib/net/url.h"
 

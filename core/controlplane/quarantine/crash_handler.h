@@ -1,7 +1,7 @@
 /*
- * When `control` crashes inside a controller or the scheduler (lib/loop/activity.h), this logs which
- * one and on what, and leaves a record for the next process. The process always dies, because its
- * memory may be corrupt. One activity that takes CRASH_SPIN_S of CPU time is aborted likewise.
+ * When `control` crashes inside a controller or the scheduler (lib/loop/activity.h), this logs
+ * which one and on what, and leaves a record for the next process. The process always dies, because
+ * its memory may be corrupt. One activity that takes CRASH_SPIN_S of CPU time is aborted likewise.
  *
  * The records are the slots of the file `crashes` in the store's directory. It has its full size
  * from the start, for a full disk. It is not synced: after a power cut, the crash happens again.

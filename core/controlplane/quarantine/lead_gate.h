@@ -10,8 +10,8 @@
 #ifndef CRASH_LEAD_GATE_H
 #define CRASH_LEAD_GATE_H
 
-#include "lib/port/net.h"
 #include "controlplane/store/store.h"
+#include "lib/port/net.h"
 
 enum { LEAD_GATE_MAX_WAIT_MS = 8000 }; /* for voters */
 

@@ -5,16 +5,16 @@
 
 #include "controlplane/api/about/problem_reports.h"
 #include "controlplane/api/problems.h"
+#include "controlplane/external_etcd/mirror.h"
+#include "controlplane/quarantine/vip_failover.h"
+#include "controlplane/store/followers.h"
+#include "kube/health/processes.h"
 #include "lib/base/log.h"
 #include "lib/base/mem.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/time.h"
-#include "controlplane/quarantine/vip_failover.h"
-#include "controlplane/external_etcd/mirror.h"
-#include "kube/health/processes.h"
 #include "lib/ipc/machine_report.h"
 #include "lib/loop/liveness.h"
-#include "controlplane/store/followers.h"
 
 enum { RECENT_FAILURE_S = 60, CRASH_LOOP_RESTARTS = 5 };
 

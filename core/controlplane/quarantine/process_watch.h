@@ -14,7 +14,8 @@
 
 struct process_watch;
 
-/* mirror: of an external etcd (controlplane/external_etcd/mirror.h), or NULL. All arguments outlive the watch. */
+/* mirror: of an external etcd (controlplane/external_etcd/mirror.h), or NULL. All arguments outlive
+ * the watch. */
 int process_watch_new(struct role_env *env, struct api *api, struct store *store, void *mirror,
                       struct process_watch **ret_watch, struct err *err) MUST_CHECK;
 void process_watch_free(struct process_watch *w); /* accepts NULL */

@@ -2,13 +2,13 @@
 #include "controlplane/quarantine/quarantine.h"
 
 #include "controlplane/api/problems.h"
+#include "controlplane/quarantine/crash_handler.h"
+#include "controlplane/quarantine/crash_rules.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/gpt.h"
 #include "lib/codec/time.h"
-#include "controlplane/quarantine/crash_handler.h"
-#include "controlplane/quarantine/crash_rules.h"
 #include "lib/port/crypto.h"
 
 #define NAME      "keelson-crashes"

@@ -1,10 +1,10 @@
 /* See event_series.h. */
 #include "controlplane/scheduler/event_series.h"
 
+#include "controlplane/scheduler/report.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/codec/time.h"
-#include "controlplane/scheduler/report.h"
 
 enum { REFRESH_MS = 30 * 60 * 1000, EXPIRED_MS = 55 * 60 * 1000 };
 

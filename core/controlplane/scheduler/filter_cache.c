@@ -2,8 +2,8 @@
  * over the slots. A node's slot is valid unless the node changed after `generation`. */
 #include "controlplane/scheduler/filter_cache.h"
 
-#include "lib/base/limits.h"
 #include "controlplane/scheduler/counts/domain_counts.h"
+#include "lib/base/limits.h"
 
 enum { KEPT = 64, REFUSALS_A_FIND = 3 };
 

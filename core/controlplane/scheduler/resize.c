@@ -1,11 +1,11 @@
 /* See resize.h. */
 #include "controlplane/scheduler/resize.h"
 
+#include "kube/quota/quota.h"
 #include "lib/base/map.h"
 #include "lib/codec/condition.h"
 #include "lib/codec/json_index.h"
 #include "lib/codec/quantity.h"
-#include "kube/quota/quota.h"
 
 enum { SEARCHED_STATUSES = 16 }; /* more are indexed by name */
 

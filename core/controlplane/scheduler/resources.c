@@ -3,9 +3,9 @@
 
 #include <stdlib.h>
 
+#include "kube/quota/quota.h"
 #include "lib/base/map.h"
 #include "lib/codec/quantity.h"
-#include "kube/quota/quota.h"
 
 enum { DEFAULT_CPU_MILLI = 100, DEFAULT_MEMORY_BYTES = 200 * 1024 * 1024 };
 

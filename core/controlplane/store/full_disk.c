@@ -3,8 +3,8 @@
  * segment for the reserve (disk/reserve.h), and lets another member lead. admit.c decides which
  * commands it still takes.
  */
-#include "lib/base/log.h"
 #include "controlplane/store/store_int.h"
+#include "lib/base/log.h"
 
 enum {
     RECORD_BYTES = 32,     /* of a snapshot, beside key and value */

@@ -2,10 +2,10 @@
  * is found without allocating, by a search in the compact JSON that the API server stores. */
 #include "controlplane/store/holder.h"
 
-#include "lib/base/limits.h"
 #include "kube/machine_api/route_set.h"
-#include "lib/codec/json_lazy.h"
 #include "kube/volume/attachment.h"
+#include "lib/base/limits.h"
+#include "lib/codec/json_lazy.h"
 
 enum { SMALL_LEASE_BYTES = 2048 };
 

@@ -2,8 +2,8 @@
 #ifndef STORE_LARGEST_H
 #define STORE_LARGEST_H
 
-#include "lib/base/buf.h"
 #include "controlplane/store/store.h"
+#include "lib/base/buf.h"
 
 enum { LARGEST_RESOURCES = 3 };
 

@@ -6,10 +6,10 @@
 
 #include <string.h>
 
-#include "lib/base/assert.h"
-#include "lib/base/mem.h"
 #include "controlplane/store/delta.h"
 #include "controlplane/store/value.h"
+#include "lib/base/assert.h"
+#include "lib/base/mem.h"
 
 enum {
     SLOTS = 4096,

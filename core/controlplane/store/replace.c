@@ -1,10 +1,10 @@
 /* See replace.h. */
 #include "controlplane/store/replace.h"
 
-#include "lib/base/log.h"
 #include "controlplane/store/reopen.h"
 #include "controlplane/store/store_int.h"
 #include "controlplane/store/value.h"
+#include "lib/base/log.h"
 
 enum { SNAPSHOT_RETRY_MS = 1000 };
 

@@ -29,8 +29,8 @@ static inline bool replace_is_in_area(struct str key)
 
 /* What the area would cost as part of the quota. */
 uint64_t replace_area_bytes(const struct store *s);
-/* fn is called when the store must be opened again. It takes the place of controlplane/store/reopen.h, so that
- * the store can respond until it is closed. */
+/* fn is called when the store must be opened again. It takes the place of
+ * controlplane/store/reopen.h, so that the store can respond until it is closed. */
 void replace_on_reopen(struct store *s, void (*fn)(void *ctx), void *ctx);
 
 /* For the only replica, while it has no watches and was given no command: applies the ops without

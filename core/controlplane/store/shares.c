@@ -1,10 +1,10 @@
 /* See shares.h. */
 #include "controlplane/store/shares.h"
 
-#include "lib/base/share.h"
 #include "controlplane/store/holder.h"
 #include "controlplane/store/largest.h"
 #include "controlplane/store/store_int.h"
+#include "lib/base/share.h"
 
 enum { MIB = 1024 * 1024 };
 

@@ -9,9 +9,9 @@
 #ifndef STORE_SHARES_H
 #define STORE_SHARES_H
 
+#include "controlplane/store/store.h"
 #include "lib/base/buf.h"
 #include "lib/base/map.h"
-#include "controlplane/store/store.h"
 
 /* Appends ", of which namespace shop uses 60.0 MiB" for the largest holder, and what `namespace`
  * uses if it is another. */

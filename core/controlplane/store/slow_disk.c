@@ -2,9 +2,9 @@
  * What a replica does while disks are slow: requests and leadership transfers get more time. If its
  * own disk is stuck, it lets another member lead.
  */
-#include "lib/base/log.h"
 #include "controlplane/store/replica_status.h"
 #include "controlplane/store/store_int.h"
+#include "lib/base/log.h"
 
 enum {
     EXTENSION_MS = 26 * 1000, /* with ANSWER_MS, what kube-apiserver allows a write */

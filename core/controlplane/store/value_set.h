@@ -2,8 +2,8 @@
 #ifndef STORE_VALUE_SET_H
 #define STORE_VALUE_SET_H
 
-#include "lib/base/map.h"
 #include "controlplane/store/store.h"
+#include "lib/base/map.h"
 
 /* All-zero is an empty set, and an empty set holds no memory. */
 struct value_set {

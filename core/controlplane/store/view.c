@@ -1,6 +1,6 @@
 /* Snapshots for readers, and the bound on the memory that they keep alive. See store.h. */
-#include "lib/base/buf.h"
 #include "controlplane/store/store_int.h"
+#include "lib/base/buf.h"
 
 enum { HELD_SHARE = 2 /* of the quota */ };
 

@@ -1,10 +1,10 @@
 /* See catch_up.h. */
 #include "kube/client/catch_up.h"
 
+#include "kube/client/cache_int.h"
 #include "lib/base/backoff.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
-#include "kube/client/cache_int.h"
 
 enum { CHECK_MS = 5, RETRY_FIRST_MS = 25, RETRY_MAX_MS = 1600, QUIET_FAILURES = 6 };
 

@@ -6,10 +6,10 @@
  */
 #include "kube/client/free_volumes.h"
 
-#include "lib/base/limits.h"
-#include "lib/base/str_buffer.h"
 #include "kube/client/labels.h"
 #include "kube/volume/storage.h"
+#include "lib/base/limits.h"
+#include "lib/base/str_buffer.h"
 
 #define INDEX "free"
 

@@ -2,10 +2,10 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "kube/client/offline_int.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
-#include "kube/client/offline_int.h"
 #include "lib/port/crypto.h"
 
 struct offline_name offline_name(enum offline_kind kind, struct str group, struct str key)

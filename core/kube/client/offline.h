@@ -13,8 +13,8 @@
 #ifndef CLIENT_OFFLINE_H
 #define CLIENT_OFFLINE_H
 
-#include "lib/base/map.h"
 #include "kube/client/cache.h"
+#include "lib/base/map.h"
 #include "lib/port/secret_dir.h"
 
 enum { OFFLINE_AFTER_MS = 15 * 1000 };

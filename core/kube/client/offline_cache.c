@@ -7,11 +7,11 @@
  */
 #include <stdio.h>
 
+#include "kube/client/cache_int.h"
+#include "kube/client/offline_int.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
-#include "kube/client/cache_int.h"
-#include "kube/client/offline_int.h"
 
 enum {
     GATHER_MS = 2000,

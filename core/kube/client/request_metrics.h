@@ -3,8 +3,8 @@
 #ifndef CLIENT_REQUEST_METRICS_H
 #define CLIENT_REQUEST_METRICS_H
 
-#include "lib/base/metrics.h"
 #include "kube/client/client.h"
+#include "lib/base/metrics.h"
 
 /* Counts by HTTP status. All zero: empty. */
 struct status_counts {

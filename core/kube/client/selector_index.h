@@ -6,8 +6,8 @@
 #ifndef CLIENT_SELECTOR_INDEX_H
 #define CLIENT_SELECTOR_INDEX_H
 
-#include "lib/base/map.h"
 #include "kube/client/labels.h"
+#include "lib/base/map.h"
 
 struct selector_index {
     struct map by_name;

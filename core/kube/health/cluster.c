@@ -1,14 +1,14 @@
 /* See cluster.h. docs/operate/commands.md lists what counts as a problem. */
 #include "kube/health/cluster.h"
 
-#include "lib/codec/condition.h"
-#include "lib/codec/cron.h"
-#include "lib/codec/time.h"
 #include "kube/health/expiry.h"
-#include "kube/machine_api/node_certificates.h"
 #include "kube/health/node.h"
 #include "kube/health/volume_backups.h"
 #include "kube/health/workloads.h"
+#include "kube/machine_api/node_certificates.h"
+#include "lib/codec/condition.h"
+#include "lib/codec/cron.h"
+#include "lib/codec/time.h"
 
 #define GROUP   "machine.keelson.dev"
 #define VERSION GROUP "/v1alpha1"

@@ -1,6 +1,6 @@
 /*
- * The list status.findings of a NodeMachine (lib/port/findings.h). It has an item for each reason and
- * source that has ever been at fault:
+ * The list status.findings of a NodeMachine (lib/port/findings.h). It has an item for each reason
+ * and source that has ever been at fault:
  *
  *   none --observed--> raised --its ID is in the annotation--> acknowledged
  *                        ^------------observed worse, with a new ID------'

@@ -3,15 +3,15 @@
 
 #include <stdlib.h>
 
-#include "lib/base/str_buffer.h"
-#include "lib/codec/condition.h"
-#include "lib/codec/quantity.h"
-#include "lib/codec/time.h"
 #include "kube/health/devices.h"
 #include "kube/health/findings.h"
 #include "kube/health/paths.h"
 #include "kube/health/processes.h"
 #include "kube/health/volume_encryption.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/condition.h"
+#include "lib/codec/quantity.h"
+#include "lib/codec/time.h"
 
 /* A process that keeps failing does so at least every ten seconds. */
 enum { RECENT_FAILURE_MS = 60 * 1000 };

@@ -1,8 +1,8 @@
 /* See paths.h. */
 #include "kube/health/paths.h"
 
-#include "lib/codec/condition.h"
 #include "kube/health/node.h"
+#include "lib/codec/condition.h"
 
 enum { RECORD_BYTES = 4096 };
 

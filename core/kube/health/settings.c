@@ -1,9 +1,9 @@
 /* See settings.h. docs/operate/configuration.md lists the rules. */
 #include "kube/health/settings.h"
 
+#include "kube/health/node.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/quantity.h"
-#include "kube/health/node.h"
 #include "lib/port/machine_layout.h"
 
 #define KEY(name) (1u << HEALTH_KEY_##name)

@@ -1,8 +1,8 @@
 /* See volume_backups.h. One finding of each kind names the first claim, and counts the others. */
 #include "kube/health/volume_backups.h"
 
-#include "lib/codec/time.h"
 #include "kube/volume/volume_backup.h"
+#include "lib/codec/time.h"
 
 /* A first backup of a large volume takes hours. */
 enum { LATE_MS = 3600 * 1000, FIRST_LATE_MS = 24 * 3600 * 1000 };

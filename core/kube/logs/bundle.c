@@ -1,10 +1,10 @@
 /* See bundle.h. */
 #include "kube/logs/bundle.h"
 
+#include "kube/logs/redact.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/archive/deflate.h"
 #include "lib/codec/archive/tar_write.h"
-#include "kube/logs/redact.h"
 
 enum { BLOCK_BYTES = 512, NOTES_MAX_BYTES = 32 * 1024 };
 /* The notes with their header, and the two blocks that end the archive. */

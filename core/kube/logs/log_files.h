@@ -11,8 +11,8 @@
 #ifndef LOGS_LOG_FILES_H
 #define LOGS_LOG_FILES_H
 
-#include "lib/base/arena.h"
 #include "kube/logs/log_record.h"
+#include "lib/base/arena.h"
 
 enum { LOG_FILE_MAX_BYTES = 1024 * 1024, LOG_EARLIER_BOOTS_MAX = 4, LOG_BOOT_ID_BYTES = 64 };
 

@@ -11,8 +11,8 @@
 #ifndef LOGS_LOG_QUERY_H
 #define LOGS_LOG_QUERY_H
 
-#include "lib/base/arena.h"
 #include "kube/logs/log_record.h"
+#include "lib/base/arena.h"
 
 enum { LOG_QUERY_NAMES_MAX = 4, LOG_QUERY_TAIL_MAX = 100000, LOG_QUERY_PATTERN_MAX_BYTES = 1024 };
 

@@ -2,10 +2,10 @@
 #include <inttypes.h>
 
 #include "kube/cel/regex/regex.h"
-#include "lib/codec/time.h"
-#include "lib/ipc/role.h"
 #include "kube/logs/log_query.h"
 #include "kube/logs/redact.h"
+#include "lib/codec/time.h"
+#include "lib/ipc/role.h"
 
 enum { PATTERN_MAX_STEPS = 500 * 1000 * 1000, SECOND_US = 1000000 };
 

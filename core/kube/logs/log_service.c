@@ -2,8 +2,8 @@
 #include "kube/logs/log_service.h"
 
 #include "kube/logs/log_query.h"
-#include "lib/port/fd.h"
 #include "lib/net/http/http_status.h"
+#include "lib/port/fd.h"
 
 #define LOGS "/logs"
 

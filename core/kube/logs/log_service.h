@@ -8,8 +8,8 @@
 #ifndef LOGS_LOG_SERVICE_H
 #define LOGS_LOG_SERVICE_H
 
-#include "lib/port/machine_operation.h"
 #include "lib/net/http/http_server.h"
+#include "lib/port/machine_operation.h"
 
 /* Fewer run than the supervisor allows, so that readers of logs cannot hold up a reboot. */
 enum { LOG_RESPONSES_MAX = 16, LOG_RESPONSES_RUNNING_MAX = 2 };

@@ -1,5 +1,5 @@
-/* The state of the request in a NodeMachine's spec.configuration. kube/machine_api/node_configuration.h has
- * the phases. */
+/* The state of the request in a NodeMachine's spec.configuration.
+ * kube/machine_api/node_configuration.h has the phases. */
 #ifndef PORT_MACHINE_CONFIGURATION_H
 #define PORT_MACHINE_CONFIGURATION_H
 
@@ -16,8 +16,8 @@ bool node_configuration_is_rebooting(const struct json *status);
 bool node_configuration_in_progress(const struct json *machine);
 /* The phase in which its request has ended, or NULL. */
 const char *node_configuration_outcome(const struct json *machine);
-/* Whether an administrator has confirmed its request's firewall (controlplane/api/machine/firewall.h), and
- * whether the node is still waiting for that. */
+/* Whether an administrator has confirmed its request's firewall
+ * (controlplane/api/machine/firewall.h), and whether the node is still waiting for that. */
 bool node_configuration_has_confirmation(const struct json *machine);
 bool node_configuration_awaits_confirmation(const struct json *machine);
 

@@ -2,8 +2,9 @@
  * Which NodeConfigurations apply to a node, for the API server and the controllers.
  *
  * The controller (ctl/configuration) writes a request with a revision into NodeMachine's
- * spec.configuration. The node (machine/agent/configuration.c) reads its layers from the subresource
- * nodemachines/layers, so no NodeMachine holds a secret, and reports in status.configuration:
+ * spec.configuration. The node (machine/agent/configuration.c) reads its layers from the
+ * subresource nodemachines/layers, so no NodeMachine holds a secret, and reports in
+ * status.configuration:
  *
  *   Applying --> Trial --> Confirmed
  *      |           `-----> Reverted
@@ -12,8 +13,8 @@
 #ifndef CLIENT_NODE_CONFIGURATION_H
 #define CLIENT_NODE_CONFIGURATION_H
 
-#include "lib/codec/selector.h"
 #include "kube/machine_api/machine_configuration.h"
+#include "lib/codec/selector.h"
 
 #define NODE_CONFIGURATIONS_PATH "/apis/machine.keelson.dev/v1alpha1/nodeconfigurations"
 

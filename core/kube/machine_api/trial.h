@@ -1,6 +1,7 @@
 /*
- * How a node (machine/agent/trial.h) and the leader (controlplane/controllers/trial/trial.h) share the trial of a release or a
- * configuration. The node sees only its own pods, so the leader judges the workloads.
+ * How a node (machine/agent/trial.h) and the leader (controlplane/controllers/trial/trial.h) share
+ * the trial of a release or a configuration. The node sees only its own pods, so the leader judges
+ * the workloads.
  *
  *   1. Before the change, the leader stores the baseline in the NodeMachine.
  *   2. After it, the node checks itself against the baseline. While that passes, the message of its

@@ -2,9 +2,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "kube/maintenance/maintenance.h"
 #include "kube/machine_api/machine_configuration.h"
 #include "kube/machine_api/machine_power.h"
+#include "kube/maintenance/maintenance.h"
 
 static bool is_between_releases(const struct json *machine)
 {

@@ -7,8 +7,9 @@
  *
  *   holders.c                   reads the holders from Upgrades and NodeMachines
  *   rule.c                      decides
- *   controlplane/controllers/nodes/maintenance.h     fills the state from caches, for controllers to plan with
- *   controlplane/api/machine/lock.h          decides again on the store, in the transaction of the request
+ *   controlplane/controllers/nodes/maintenance.h     fills the state from caches, for controllers
+ * to plan with controlplane/api/machine/lock.h          decides again on the store, in the
+ * transaction of the request
  *
  * What a node reports without a request makes it count as down, but gives it no lock.
  *

@@ -7,8 +7,8 @@
  */
 #include <stdarg.h>
 
-#include "lib/base/str_buffer.h"
 #include "kube/maintenance/maintenance.h"
+#include "lib/base/str_buffer.h"
 
 enum { NAMES_MAX = 10, MESSAGE_BYTES = 2048 };
 

@@ -2,14 +2,14 @@
  * One attempt at one object (run_int.h). An object takes two writes: a create or update as
  * RESTORE_MANAGER, and a patch that completes it, once its owners exist.
  */
-#include "lib/codec/condition.h"
-#include "lib/codec/time.h"
 #include "kube/object_restore/run_int.h"
 #include "kube/object_restore/volume.h"
 #include "kube/object_restore/volume_restore.h"
 #include "kube/volume/deleted_volumes.h"
 #include "kube/volume/storage.h"
 #include "kube/volume/volume_encryption.h"
+#include "lib/codec/condition.h"
+#include "lib/codec/time.h"
 
 static const char *empty_volumes_hint(const struct restore_step *t)
 {

@@ -1,8 +1,8 @@
 /* The form in which an object is sent. See object.h; rule.c decides whether it is. */
 #include "kube/object_restore/object.h"
 
-#include "lib/codec/json_list_index.h"
 #include "kube/volume/storage.h"
+#include "lib/codec/json_list_index.h"
 
 static void remove_all(struct json *object, const char *const *names)
 {

@@ -1,6 +1,6 @@
 /* Whether and how early an object is restored. See object.h. */
-#include "lib/codec/condition.h"
 #include "kube/object_restore/object.h"
+#include "lib/codec/condition.h"
 
 #define GENERATED "the cluster generates it"
 #define OF_A_NODE "it describes a node"

@@ -9,9 +9,9 @@
 #ifndef RESTORE_RUN_INT_H
 #define RESTORE_RUN_INT_H
 
+#include "kube/object_restore/run.h"
 #include "lib/base/backoff.h"
 #include "lib/base/buf.h"
-#include "kube/object_restore/run.h"
 
 struct restore_response {
     struct restore_response *next;

@@ -1,8 +1,8 @@
 /* See volume_restore.h. */
 #include "kube/object_restore/volume_restore.h"
 
-#include "lib/base/limits.h"
 #include "kube/volume/volume_backup.h"
+#include "lib/base/limits.h"
 #include "lib/net/url.h"
 
 const char *restore_path(struct arena *a, const char *prefix, const char *name, const char *suffix)

@@ -3,9 +3,9 @@
  * (distribution specification 1.1), which a registry without that API stores under the tag
  * "sha256-HEX".
  */
-#include "lib/base/str_buffer.h"
 #include "kube/registry/cosign.h"
 #include "kube/registry/pull_int.h"
+#include "lib/base/str_buffer.h"
 
 enum { REQUESTS = 256, LAYER_BYTES = 1024 * 1024 };
 

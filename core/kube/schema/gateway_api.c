@@ -3,9 +3,9 @@
 
 #include <stdlib.h>
 
+#include "kube/schema/gateway_types.h"
 #include "lib/base/assert.h"
 #include "lib/base/map.h"
-#include "kube/schema/gateway_types.h"
 
 #define COLUMN(name, path) "{'name':'" name "','type':'string','jsonPath':'" path "'},"
 #define CONDITION(type)    COLUMN(type, ".status.conditions[?(@.type==\\'" type "\\')].status")

@@ -1,4 +1,5 @@
-/* Data disks as the scheduler, the provisioner and the kubelet see them. See lib/port/data_disk.h. */
+/* Data disks as the scheduler, the provisioner and the kubelet see them. See lib/port/data_disk.h.
+ */
 #ifndef STORAGE_DATA_DISKS_H
 #define STORAGE_DATA_DISKS_H
 

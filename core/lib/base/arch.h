@@ -1,4 +1,5 @@
-/* What differs between the CPU architectures. image/toolchain/arch.sh has the same for the build scripts. */
+/* What differs between the CPU architectures. image/toolchain/arch.sh has the same for the build
+ * scripts. */
 #ifndef BASE_ARCH_H
 #define BASE_ARCH_H
 

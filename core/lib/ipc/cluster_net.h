@@ -2,7 +2,8 @@
  * A cluster's CIDRs, domain and NodePort range: `cluster` in keelson.yaml. They are chosen when the
  * cluster is created and never change.
  *
- *   the store (controlplane/join/cluster_record.h) --> control --> CLUSTER_NET_PATH --> node (a worker's)
+ *   the store (controlplane/join/cluster_record.h) --> control --> CLUSTER_NET_PATH --> node (a
+ * worker's)
  *                                            `--> the supervisor <--------------'
  *
  * The supervisor keeps them in CLUSTER_NET_FILE, and starts every role with them

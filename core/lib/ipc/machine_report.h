@@ -1,7 +1,7 @@
 /*
- * The transport of lib/port/machine_report.h. `node`, `control` or `rescue` sends an empty MSG_REPORT,
- * and the supervisor responds with one as soon as anything has changed since its last response, or
- * since that role started. So at most one report to each is ever under way.
+ * The transport of lib/port/machine_report.h. `node`, `control` or `rescue` sends an empty
+ * MSG_REPORT, and the supervisor responds with one as soon as anything has changed since its last
+ * response, or since that role started. So at most one report to each is ever under way.
  */
 #ifndef LINK_MACHINE_REPORT_H
 #define LINK_MACHINE_REPORT_H

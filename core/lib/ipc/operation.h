@@ -24,7 +24,8 @@ struct operation {
     bool exclusive;     /* writes to the boot disk: -E_BUSY while another such operation runs */
     bool with_settings; /* its handler gets the supervisor's role_start.settings */
     bool with_key;      /* and the disk key, if there is one */
-    bool with_sources;  /* and, as its input, the running configuration (machine/config/config_sources.h) */
+    bool with_sources;  /* and, as its input, the running configuration
+                           (machine/config/config_sources.h) */
     bool irreversible;  /* acts on the settings for good: -E_BUSY while they are on trial */
     int limit_s;        /* then it is killed */
 };

@@ -5,9 +5,9 @@
 #include "lib/base/str_buffer.h"
 #include "lib/codec/json_format.h"
 #include "lib/ipc/cluster_net.h"
+#include "lib/net/http/http_proxy.h"
 #include "lib/port/fd.h"
 #include "lib/port/file.h"
-#include "lib/net/http/http_proxy.h"
 
 enum { ARENA_BYTES = 8 * OUTBOUND_SETTINGS_BYTES };
 enum file { HOSTS, RESOLV_CONF, ROOTS, FILES };

@@ -4,7 +4,8 @@
 
 #include "lib/ipc/role_env.h"
 
-#define API_PORT_SHARED_FILE "api-port-shared" /* in the data directory: machine/init/api_listener.h */
+#define API_PORT_SHARED_FILE \
+    "api-port-shared" /* in the data directory: machine/init/api_listener.h */
 
 /* The machine's first address, or loopback while it has none. Returns text. */
 const char *own_address_primary(const struct role_env *env, char text[NET_ADDR_TEXT]);

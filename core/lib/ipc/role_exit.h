@@ -1,6 +1,6 @@
 /*
- * How a role ends its own process; part of lib/ipc/role_env.h. The supervisor starts it again in any
- * case, and takes exit status 0 for a planned restart and any other for a failure.
+ * How a role ends its own process; part of lib/ipc/role_env.h. The supervisor starts it again in
+ * any case, and takes exit status 0 for a planned restart and any other for a failure.
  */
 #ifndef LINK_ROLE_EXIT_H
 #define LINK_ROLE_EXIT_H

@@ -1,4 +1,5 @@
-/* The arguments and the result of a step (lib/port/boot.h), between the supervisor and its child. */
+/* The arguments and the result of a step (lib/port/boot.h), between the supervisor and its child.
+ */
 #ifndef LINK_STEP_MSG_H
 #define LINK_STEP_MSG_H
 

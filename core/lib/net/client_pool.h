@@ -1,7 +1,7 @@
 /*
- * Something that a server's clients share: the rule of lib/base/share.h with the holders and reserves
- * of holder.h, eviction of the largest holder, and a report that names it. share_release frees a
- * claim.
+ * Something that a server's clients share: the rule of lib/base/share.h with the holders and
+ * reserves of holder.h, eviction of the largest holder, and a report that names it. share_release
+ * frees a claim.
  */
 #ifndef WIRE_CLIENT_POOL_H
 #define WIRE_CLIENT_POOL_H

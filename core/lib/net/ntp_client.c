@@ -14,8 +14,8 @@
 #include "lib/base/log.h"
 #include "lib/base/mem.h"
 #include "lib/base/str_buffer.h"
-#include "lib/port/crypto.h"
 #include "lib/net/sntp.h"
+#include "lib/port/crypto.h"
 
 enum {
     RESPONSE_MS = 5000,

@@ -1,6 +1,6 @@
 /*
- * Polls NTP servers (lib/net/sntp.h), given by name or address, and reports each measurement. It stays
- * with a server while that responds, and tries the others in order when it does not. The poll
+ * Polls NTP servers (lib/net/sntp.h), given by name or address, and reports each measurement. It
+ * stays with a server while that responds, and tries the others in order when it does not. The poll
  * interval grows from 32 s to 1024 s while the clock holds its time. It never sets the clock.
  */
 #ifndef WIRE_NTP_CLIENT_H

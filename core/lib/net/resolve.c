@@ -9,10 +9,10 @@
 
 #include "lib/base/limits.h"
 #include "lib/base/str_buffer.h"
-#include "lib/port/crypto.h"
 #include "lib/net/conn.h"
 #include "lib/net/dns.h"
 #include "lib/net/octets.h"
+#include "lib/port/crypto.h"
 
 enum {
     EARLY_TRY_MS = 2000, /* before the last round, so that a dead resolver delays little */

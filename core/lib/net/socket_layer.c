@@ -5,8 +5,8 @@
 #include "lib/net/socket_layer.h"
 
 #include "lib/base/assert.h"
-#include "lib/port/poll.h"
 #include "lib/net/octets.h"
+#include "lib/port/poll.h"
 
 enum { HEADER_BYTES = 5, RECORD_BYTES = 16 * 1024 };
 

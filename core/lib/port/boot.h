@@ -1,7 +1,8 @@
 /*
- * The steps of a machine's life cycle: everything that can block, fail or hang. core/machine/boot decides
- * when each runs, core/machine/init executes it, and the table in boot.c has its prerequisites, time limit
- * and retry rule. A step may be interrupted at any point, and must be safe to run again.
+ * The steps of a machine's life cycle: everything that can block, fail or hang. core/machine/boot
+ * decides when each runs, core/machine/init executes it, and the table in boot.c has its
+ * prerequisites, time limit and retry rule. A step may be interrupted at any point, and must be
+ * safe to run again.
  */
 #ifndef PORT_BOOT_H
 #define PORT_BOOT_H
@@ -87,7 +88,7 @@ enum boot_step {
     STEP_WRITE_FILE,    /* path, FILE */
     STEP_RESTORE_KEYS,  /* directory, FILE */
     STEP_RESTORE_STORE, /* directory, FILE */
-    STEP_OPERATION,     /* name, directory, settings, appliance, FILE: lib/port/machine_operation.h */
+    STEP_OPERATION, /* name, directory, settings, appliance, FILE: lib/port/machine_operation.h */
     STEP__COUNT
 };
 

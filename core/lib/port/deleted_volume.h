@@ -31,7 +31,8 @@ enum deleted_volume_action {
     DELETED_VOLUME_ACTIONS
 };
 
-/* streams->out is a file of fields (lib/base/field.h): these, in this order, for each listed volume. */
+/* streams->out is a file of fields (lib/base/field.h): these, in this order, for each listed
+ * volume. */
 enum deleted_volume_field {
     DELETED_VOLUME_FIELD_BYTES = 1,
     DELETED_VOLUME_FIELD_INODES,

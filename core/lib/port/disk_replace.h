@@ -1,6 +1,6 @@
 /*
- * file_write_atomic (lib/port/file.h) for a struct disk: after a failure or a power cut, the file has
- * its old or its new content, and after success the new one is durable. A failure removes the
+ * file_write_atomic (lib/port/file.h) for a struct disk: after a failure or a power cut, the file
+ * has its old or its new content, and after success the new one is durable. A failure removes the
  * temporary file; a power cut may leave it for the next call to reuse.
  */
 #ifndef PORT_DISK_REPLACE_H

@@ -1,7 +1,8 @@
 /*
  * Privileged operations on the machine, as an unprivileged process requests them. The set is fixed.
  * Each runs in a short-lived root process, which validates its arguments and trusts none of them.
- * lib/ipc/operation.h says who may request which; machine/init/operations/operations.h has the handlers.
+ * lib/ipc/operation.h says who may request which; machine/init/operations/operations.h has the
+ * handlers.
  */
 #ifndef PORT_MACHINE_OPERATION_H
 #define PORT_MACHINE_OPERATION_H

@@ -1,6 +1,6 @@
 /*
- * The image of the probe pod (node/kubelet/probe_pod.h). It is loaded for each container, and has no name.
- * So no other image can stand in for it, no pull or signature policy applies, and garbage
+ * The image of the probe pod (node/kubelet/probe_pod.h). It is loaded for each container, and has
+ * no name. So no other image can stand in for it, no pull or signature policy applies, and garbage
  * collection may remove it. Its only file is a static program:
  *
  *   /PROBE_PROGRAM TOKEN-FILE SCRATCH-FILE HOST PORT

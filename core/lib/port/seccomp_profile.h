@@ -1,5 +1,5 @@
-/* A seccomp profile (OCI's linux.seccomp) as plain data. core/node/oci decodes it, kernel-glue compiles
- * it. */
+/* A seccomp profile (OCI's linux.seccomp) as plain data. core/node/oci decodes it, kernel-glue
+ * compiles it. */
 #ifndef PORT_SECCOMP_PROFILE_H
 #define PORT_SECCOMP_PROFILE_H
 

@@ -4,7 +4,8 @@
  *
  * A process that was given the node's disk key writes them encrypted. Any other process, such as
  * one on a machine without a TPM, writes exactly the content. Both forms are read. The key belongs
- * to the process, like its user: core/cmd/main installs it before a role runs, so callers pass none.
+ * to the process, like its user: core/cmd/main installs it before a role runs, so callers pass
+ * none.
  *
  * Encrypted: the line "keelson-sealed-1 SCOPE", then a nonce, the content under AES-256-GCM, and
  * the tag. The line is authenticated; the name is not, so a file may be renamed. The key is the

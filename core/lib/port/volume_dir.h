@@ -29,9 +29,9 @@ enum volume_dir_action {
      * VOLUME_DIR_RECORD in it, atomically and durably. The response's message is the absolute path
      * for drivers and containers. It is below RUNTIME_KUBELET_DIR unless another node has that. */
     VOLUME_DIR_CREATE,
-    /* In `path`, a component "*" matches any name. streams->out is a file of fields (lib/base/field.h),
-     * three for each match, tagged with enum volume_dir_field. Enters no mount. The message is
-     * the absolute path that all paths are relative to. */
+    /* In `path`, a component "*" matches any name. streams->out is a file of fields
+     * (lib/base/field.h), three for each match, tagged with enum volume_dir_field. Enters no mount.
+     * The message is the absolute path that all paths are relative to. */
     VOLUME_DIR_LIST,
     /* The message is VOLUME_DIR_MOUNTED if `path` is a mount point, else "". Does not enter it, so
      * this also works while the server is gone. */

@@ -9,8 +9,8 @@
 #include "lib/base/str.h"
 #include "lib/base/version.h"
 
-/* The stored formats that this release can read, and the newest that it writes. image/release/mkrelease
- * copies these lines into the manifest. */
+/* The stored formats that this release can read, and the newest that it writes.
+ * image/release/mkrelease copies these lines into the manifest. */
 #define RELEASE_FORMAT_READS_MIN 1
 #define RELEASE_FORMAT_READS_MAX 4
 #define RELEASE_FORMAT_WRITES    4

@@ -13,15 +13,16 @@
  * The probe pod and the baseline's network paths count only if they succeeded before the trial, or
  * no change could pass while they fail.
  *
- * With a new firewall, the last check is an administrator's confirmation (controlplane/api/machine/firewall.h).
+ * With a new firewall, the last check is an administrator's confirmation
+ * (controlplane/api/machine/firewall.h).
  *
  * New kernel arguments need a reboot before the trial, and another one unless it is confirmed. The
  * request continues from the record in the boot slots (machine/boot_slots/arguments.h).
  */
-#include "lib/base/limits.h"
-#include "lib/base/str_buffer.h"
 #include "kube/machine_api/node_configuration.h"
 #include "kube/machine_api/trial.h"
+#include "lib/base/limits.h"
+#include "lib/base/str_buffer.h"
 #include "machine/agent/configuration_reboot.h"
 #include "machine/agent/parts.h"
 #include "machine/agent/status_writer.h"

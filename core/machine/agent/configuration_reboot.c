@@ -1,10 +1,10 @@
 /* See configuration_reboot.h. */
 #include "machine/agent/configuration_reboot.h"
 
+#include "kube/machine_api/machine_configuration.h"
 #include "lib/base/limits.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/condition.h"
-#include "kube/machine_api/machine_configuration.h"
 
 enum { RETRY_MS = 1000 };
 

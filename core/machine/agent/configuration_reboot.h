@@ -8,8 +8,8 @@
 #ifndef MACHINE_CONFIGURATION_REBOOT_H
 #define MACHINE_CONFIGURATION_REBOOT_H
 
-#include "machine/agent/agent.h"
 #include "lib/port/kernel_names.h"
+#include "machine/agent/agent.h"
 
 /* Starts as zero, with `agent` set. Callers may read the first flags. */
 struct configuration_reboot {

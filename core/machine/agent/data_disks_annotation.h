@@ -1,4 +1,5 @@
-/* Keeps DATA_DISKS_ANNOTATION (lib/port/data_disk.h) of the Node equal to the disks that are ready. */
+/* Keeps DATA_DISKS_ANNOTATION (lib/port/data_disk.h) of the Node equal to the disks that are ready.
+ */
 #ifndef MACHINE_DATA_DISKS_ANNOTATION_H
 #define MACHINE_DATA_DISKS_ANNOTATION_H
 

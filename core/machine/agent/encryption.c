@@ -11,10 +11,10 @@
 #include "lib/base/backoff.h"
 #include "lib/base/limits.h"
 #include "lib/base/str_buffer.h"
-#include "machine/agent/parts.h"
-#include "machine/agent/status_writer.h"
 #include "lib/port/secret_file.h"
 #include "lib/release/version.h"
+#include "machine/agent/parts.h"
+#include "machine/agent/status_writer.h"
 
 enum {
     PAUSE_MIN_MS = 1000,

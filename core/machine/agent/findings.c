@@ -1,9 +1,9 @@
 /* See findings.h. */
 #include "machine/agent/findings.h"
 
+#include "kube/health/findings.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
-#include "kube/health/findings.h"
 #include "lib/port/file.h"
 
 #define RECORD "findings.json"

@@ -1,7 +1,7 @@
 /* The result of the node's health checks, as one line for its screen. */
+#include "kube/health/node.h"
 #include "lib/base/limits.h"
 #include "lib/base/str_buffer.h"
-#include "kube/health/node.h"
 #include "machine/agent/parts.h"
 
 enum { RECHECK_MS = 10000 }; /* a process failure stops counting without a change of any object */

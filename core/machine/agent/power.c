@@ -1,8 +1,9 @@
-/* Carries out spec.power and reports in status.power. kube/machine_api/machine_power.h has the phases. */
+/* Carries out spec.power and reports in status.power. kube/machine_api/machine_power.h has the
+ * phases. */
+#include "kube/machine_api/machine_power.h"
 #include "lib/base/limits.h"
 #include "machine/agent/parts.h"
 #include "machine/agent/reset.h"
-#include "kube/machine_api/machine_power.h"
 
 enum { RETRY_MS = 2000, UPGRADE_WAIT_MS = 20000 };
 

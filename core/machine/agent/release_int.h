@@ -3,8 +3,8 @@
 #define MACHINE_RELEASE_INT_H
 
 #include "lib/base/backoff.h"
-#include "machine/agent/trial.h"
 #include "lib/release/manifest.h"
+#include "machine/agent/trial.h"
 
 enum { RELEASE_MESSAGE_BYTES = 1200, RELEASE_REQUEST_BYTES = 254, RELEASE_IMAGE_ID_BYTES = 72 };
 
@@ -27,7 +27,8 @@ struct release_part {
     bool terminating; /* the pods, for an activation */
     unsigned failed_activations;
     struct arena arena;
-    /* The last result of an operation (machine/init/operations/release.h), in the arena; or NULL. */
+    /* The last result of an operation (machine/init/operations/release.h), in the arena; or NULL.
+     */
     const struct json *disk;
     char problem[RELEASE_MESSAGE_BYTES]; /* why the slots cannot be read */
     struct loop_timer timer;

@@ -1,5 +1,6 @@
 /*
- * The node's part of a reset (kube/machine_api/machine_power.h), from the moment that it is InProgress.
+ * The node's part of a reset (kube/machine_api/machine_power.h), from the moment that it is
+ * InProgress.
  *
  *   record it on disk --> terminate the pods --> report Leaving --> wait --> OPERATION_RESET
  *                                                                    |

@@ -1,6 +1,6 @@
 /* Tells the kubelet whether the cluster has CertificateRevocations, which it then watches. */
-#include "machine/agent/parts.h"
 #include "lib/port/credentials.h"
+#include "machine/agent/parts.h"
 
 static int start(struct machine_agent *agent, void **ret_self)
 {

@@ -8,8 +8,8 @@
 #ifndef MACHINE_STATUS_WRITER_H
 #define MACHINE_STATUS_WRITER_H
 
-#include "lib/base/backoff.h"
 #include "kube/client/client.h"
+#include "lib/base/backoff.h"
 
 #define NODE_MACHINES_PATH "/apis/machine.keelson.dev/v1alpha1/nodemachines"
 

@@ -1,18 +1,18 @@
 /* See trial.h. */
 #include "machine/agent/trial.h"
 
-#include "lib/base/limits.h"
-#include "lib/base/map.h"
-#include "lib/base/str_buffer.h"
-#include "kube/machine_api/trial.h"
-#include "lib/codec/ascii.h"
-#include "lib/codec/condition.h"
 #include "kube/health/node.h"
 #include "kube/health/paths.h"
 #include "kube/health/workloads.h"
+#include "kube/machine_api/trial.h"
+#include "lib/base/limits.h"
+#include "lib/base/map.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/ascii.h"
+#include "lib/codec/condition.h"
+#include "lib/port/probe_image.h"
 #include "machine/agent/parts.h"
 #include "machine/agent/status_writer.h"
-#include "lib/port/probe_image.h"
 
 enum { REQUEST_MS = 10000, FAILURE_BYTES = 700 };
 

@@ -4,8 +4,8 @@
  *   1. it reads its Node, whose status and whose pods' statuses are from the running kubelet;
  *   2. it is no worse than its baseline (kube/health/node.h);
  *   3. the probe pod succeeds (pod_probe.h), and the baseline's network paths still work;
- *   4. the leader finds its workloads ready (kube/machine_api/trial.h). If the leader is silent and may be
- *      too old to judge them, those of their pods that are on this node must be ready.
+ *   4. the leader finds its workloads ready (kube/machine_api/trial.h). If the leader is silent and
+ * may be too old to judge them, those of their pods that are on this node must be ready.
  *
  * The caller repeats them, and reports each failure as the message of its phase Trial. The
  * supervisor has the deadline. Nothing is stored: after a restart, all checks run again.

@@ -1,6 +1,6 @@
 /* The state machine's tables, and the scheduling of steps. See boot.h. */
-#include "machine/boot/boot_int.h"
 #include "lib/ipc/role.h"
+#include "machine/boot/boot_int.h"
 
 enum { REPEAT_PAUSE_MS = 100 };
 

@@ -18,8 +18,8 @@
 #define BOOT_BOOT_H
 
 #include "lib/base/log.h"
-#include "machine/config/config.h"
 #include "lib/port/boot.h"
+#include "machine/config/config.h"
 
 enum boot_region {
     REGION_DISK,

@@ -13,8 +13,8 @@
  * The rescue page serves a node that FINDING has found, beside the setup page or once ACTIVATING
  * has failed for it. It enters at ACTIVATING.
  */
-#include "machine/boot/boot_int.h"
 #include "lib/ipc/role.h"
+#include "machine/boot/boot_int.h"
 
 enum { FETCHES_PER_LEASE = 4 };
 

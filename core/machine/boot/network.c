@@ -7,8 +7,8 @@
  *
  * The cluster issues certificates as soon as it has an address, so that also waits for the clock.
  */
-#include "machine/boot/boot_int.h"
 #include "lib/ipc/role.h"
+#include "machine/boot/boot_int.h"
 
 enum {
     ADDRESS_WAIT_MS = 15000, /* then the cluster starts without one: DHCP may come later */

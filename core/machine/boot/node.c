@@ -8,8 +8,8 @@
  *
  * CHECKING_ARGUMENTS precedes RUNNING. New kernel arguments lead from there to RESTARTING.
  */
-#include "machine/boot/boot_int.h"
 #include "lib/port/credentials.h"
+#include "machine/boot/boot_int.h"
 
 enum { CALM_MS = 10000, DRIVERS_WAIT_MS = 30000 };
 

@@ -1,6 +1,6 @@
 /*
- * The rescue region: keeps the rescue port (machine/rescue/rescue.h) usable on a node that does not start.
- * While keelson.yaml is invalid, `lease` runs with the valid parts of it.
+ * The rescue region: keeps the rescue port (machine/rescue/rescue.h) usable on a node that does not
+ * start. While keelson.yaml is invalid, `lease` runs with the valid parts of it.
  *
  *   any --keelson.yaml has a new error--> OPENING --> SALVAGING --> SALVAGED
  *   any --keelson.yaml is valid--> IDLE
@@ -8,8 +8,8 @@
  * From SALVAGED, or from 60 s after boot, until the node is Ready, the console shows how to
  * connect.
  */
-#include "machine/boot/boot_int.h"
 #include "lib/ipc/role.h"
+#include "machine/boot/boot_int.h"
 
 enum { UNHEALTHY_MS = 60000 };
 

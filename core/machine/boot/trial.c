@@ -8,8 +8,8 @@
  * A trial is detected before the disk is found if the boot loader counts this boot, and otherwise
  * from the state partition. Any boot may be one, so UNKNOWN has the default deadline and the guard.
  */
-#include "machine/boot/boot_int.h"
 #include "lib/release/manifest.h"
+#include "machine/boot/boot_int.h"
 
 enum { WATCHDOG_S = 30, RESTART_MS = 120000 };
 

@@ -1,6 +1,6 @@
 /*
- * The slots on a legacy BIOS. See slots_int.h. GRUB (image/boot/grub.cfg) chooses among the same names
- * as systemd-boot, but cannot rename a file. It counts a try by writing the ARMED name into a
+ * The slots on a legacy BIOS. See slots_int.h. GRUB (image/boot/grub.cfg) chooses among the same
+ * names as systemd-boot, but cannot rename a file. It counts a try by writing the ARMED name into a
  * record of one sector, and skips the name that it finds there. slots_settle renames the slot.
  */
 #include "machine/boot_slots/slots_int.h"

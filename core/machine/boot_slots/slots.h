@@ -26,8 +26,8 @@
 #ifndef SLOTS_SLOTS_H
 #define SLOTS_SLOTS_H
 
-#include "machine/config/disk_image/fat.h"
 #include "lib/release/manifest.h"
+#include "machine/config/disk_image/fat.h"
 
 /* In the system directory. PID 1 writes it when it ends a trial boot: "timeout" followed by what it
  * knows of the cause, or "restart". */

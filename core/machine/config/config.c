@@ -3,8 +3,8 @@
 
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
-#include "machine/config/config_keys.h"
 #include "lib/port/machine_size.h"
+#include "machine/config/config_keys.h"
 
 #define QUOTA_DEFAULT_MIN (64 * 1024 * 1024u)
 #define QUOTA_DEFAULT_MAX (8ull * 1024 * 1024 * 1024)

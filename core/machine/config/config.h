@@ -7,9 +7,9 @@
 
 #include <stdio.h>
 
+#include "kube/machine_api/configuration_rules.h"
 #include "lib/codec/json.h"
 #include "lib/ipc/start_msg.h"
-#include "kube/machine_api/configuration_rules.h"
 
 enum { CONFIG_FILE_MOST = 768 * 1024, CONFIG_CA = 16384, CONFIG_OUTBOUND = 65536 };
 enum { CONFIG_INSTALL = 1024, CONFIG_IMPORTED = 1024, CONFIG_AUDIT_WEBHOOK = 32768 };

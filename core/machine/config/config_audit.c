@@ -2,8 +2,8 @@
 #include "machine/config/config_audit.h"
 
 #include "controlplane/api/audit/audit_webhook.h"
-#include "machine/config/config_check.h"
 #include "lib/net/http/http_url.h"
+#include "machine/config/config_check.h"
 
 _Static_assert((int)CONFIG_AUDIT_WEBHOOK == (int)AUDIT_WEBHOOK_SETTINGS_BYTES,
                "the API server reads all of the settings");

@@ -1,6 +1,6 @@
 /* The rules for `bgp:`. See config_check.h. */
-#include "machine/config/config_check.h"
 #include "lib/port/net_prefix.h"
+#include "machine/config/config_check.h"
 
 bool config_community_ok(struct str text)
 {

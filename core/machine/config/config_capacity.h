@@ -2,8 +2,8 @@
 #ifndef CONFIG_CONFIG_CAPACITY_H
 #define CONFIG_CONFIG_CAPACITY_H
 
-#include "machine/config/config_layers.h"
 #include "kube/health/settings.h"
+#include "machine/config/config_layers.h"
 
 struct config_transition {
     const struct json *old_layers, *new_layers;

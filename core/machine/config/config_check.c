@@ -6,15 +6,15 @@
 
 #include "controlplane/api/admission/pod_security/configuration.h"
 #include "controlplane/api/audit/audit.h"
+#include "controlplane/external_etcd/datastore.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/names.h"
 #include "lib/codec/pem.h"
 #include "lib/codec/quantity.h"
-#include "machine/config/config_cluster.h"
-#include "controlplane/external_etcd/datastore.h"
+#include "lib/net/http/http_proxy.h"
 #include "lib/port/crypto.h"
 #include "lib/port/net_prefix.h"
-#include "lib/net/http/http_proxy.h"
+#include "machine/config/config_cluster.h"
 
 const char *config_blame(struct config_value *v, const char *path, const char *expected)
 {

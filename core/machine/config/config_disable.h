@@ -2,8 +2,8 @@
 #ifndef CONFIG_CONFIG_DISABLE_H
 #define CONFIG_CONFIG_DISABLE_H
 
-#include "machine/config/config_keys.h"
 #include "lib/ipc/disable.h"
+#include "machine/config/config_keys.h"
 
 #define DISABLE_AS_PART(name)       "`" name "`, "
 #define DISABLE_AS_CONTROLLER(name) " `" name "`"

@@ -1,8 +1,8 @@
 /* See config_format.h. */
 #include "machine/config/config_format.h"
 
-#include "machine/config/config_keys.h"
 #include "lib/ipc/disable.h"
+#include "machine/config/config_keys.h"
 
 enum { CASELESS_FORMAT = 4 };
 

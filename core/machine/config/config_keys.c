@@ -2,6 +2,14 @@
  * tests/golden/manual_test.py --write to regenerate the reference. */
 #include "machine/config/config_keys.h"
 
+#include "controlplane/external_etcd/datastore.h"
+#include "controlplane/store/backup/backup.h"
+#include "kube/registry/pull.h"
+#include "lib/ipc/route_feed.h"
+#include "lib/net/ntp_client.h"
+#include "lib/port/data_disk.h"
+#include "lib/port/signature.h"
+#include "lib/port/sockets.h"
 #include "machine/config/config_audit.h"
 #include "machine/config/config_auth_webhooks.h"
 #include "machine/config/config_check.h"
@@ -17,14 +25,6 @@
 #include "machine/config/config_scheduler.h"
 #include "machine/config/host_network.h"
 #include "machine/config/node_ip.h"
-#include "controlplane/external_etcd/datastore.h"
-#include "lib/ipc/route_feed.h"
-#include "lib/port/data_disk.h"
-#include "lib/port/signature.h"
-#include "lib/port/sockets.h"
-#include "kube/registry/pull.h"
-#include "controlplane/store/backup/backup.h"
-#include "lib/net/ntp_client.h"
 
 #define KEEP(member) \
     .offset = offsetof(struct config, member), .size = sizeof(((struct config *)0)->member)

@@ -4,8 +4,8 @@
 #include "lib/base/limits.h"
 #include "lib/codec/names.h"
 #include "lib/codec/yaml/yaml.h"
-#include "machine/config/config_check.h"
 #include "lib/port/crypto.h"
+#include "machine/config/config_check.h"
 
 enum { JSON_MAX_BYTES = 1000 * 1024 }; /* below the limit of an operation's result */
 enum { NAME_MAX_BYTES = 1024 };

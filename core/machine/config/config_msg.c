@@ -1,8 +1,8 @@
 /* Serializes a configuration, from the sandboxed child that parses it to the supervisor. See
  * config.h. */
 #include "lib/base/field.h"
-#include "machine/config/config_keys.h"
 #include "lib/port/file.h"
+#include "machine/config/config_keys.h"
 
 enum {
     TAG_KEPT = TAG_STEP_FIRST, /* one for each row that has a member and is no secret, in the

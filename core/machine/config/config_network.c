@@ -1,8 +1,8 @@
 /* The rules of network:. See config_check.h. */
 #include "lib/codec/names.h"
+#include "lib/port/tunnel.h"
 #include "machine/config/config_check.h"
 #include "machine/config/host_network.h"
-#include "lib/port/tunnel.h"
 
 static bool unicast(const struct net_addr *a)
 {

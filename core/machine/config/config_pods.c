@@ -3,9 +3,9 @@
 
 #include "controlplane/api/auth/node_graph.h"
 #include "controlplane/api/kinds/kinds.h"
+#include "kube/schema/schema.h"
 #include "lib/codec/names.h"
 #include "lib/port/machine_layout.h"
-#include "kube/schema/schema.h"
 
 bool config_cpus_ok(struct str text)
 {

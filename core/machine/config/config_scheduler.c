@@ -2,8 +2,8 @@
 #include "machine/config/config_scheduler.h"
 
 #include "lib/codec/time.h"
-#include "machine/config/config_check.h"
 #include "lib/net/http/http_url.h"
+#include "machine/config/config_check.h"
 
 /* Those of controlplane/scheduler/profile.c, which this folder may not include. */
 #define PLUGINS                                                                                   \

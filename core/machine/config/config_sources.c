@@ -2,9 +2,9 @@
 #include "machine/config/config_sources.h"
 
 #include "lib/base/field.h"
-#include "machine/config/config_disable.h"
 #include "lib/port/fd.h"
 #include "lib/port/file.h"
+#include "machine/config/config_disable.h"
 
 enum {
     FIELD_PATH = 1,

@@ -21,7 +21,8 @@
 #define CONFIG_IMPORTED_NAME "imported.json"
 /* In the data directory of a Linux host: the name that the node keeps. */
 #define NODE_NAME_FILE "node-name"
-/* And the interface that has its IP (machine/node_ip/home.h); empty until the node has had an address. */
+/* And the interface that has its IP (machine/node_ip/home.h); empty until the node has had an
+ * address. */
 #define NODE_INTERFACE_FILE "node-interface"
 #define NODE_IPS_FILE       "node-ips"
 

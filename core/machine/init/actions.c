@@ -1,15 +1,15 @@
 /* Executes the actions of machine/boot/boot.h. See init_int.h. */
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
-#include "machine/init/init_int.h"
-#include "machine/init/network.h"
 #include "kernel-glue/boot/disks.h"
 #include "kernel-glue/boot/early.h"
 #include "kernel-glue/boot/power.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 #include "lib/port/shutdown.h"
 #include "machine/boot_slots/slots.h"
+#include "machine/init/init_int.h"
+#include "machine/init/network.h"
 
 enum { WAITING_WEIGHT = 1, WEIGHT = 100 };
 

@@ -4,12 +4,12 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "kernel-glue/boot/filtered_listener.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
-#include "machine/init/machine.h"
-#include "kernel-glue/boot/filtered_listener.h"
 #include "lib/ipc/own_address.h"
 #include "lib/port/file.h"
+#include "machine/init/machine.h"
 
 static int bind_unfiltered(struct supervisor *s, struct err *err)
 {

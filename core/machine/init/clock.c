@@ -3,10 +3,10 @@
 
 #include <stdlib.h>
 
+#include "kernel-glue/boot/clock.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/time.h"
-#include "kernel-glue/boot/clock.h"
 
 enum { SECOND_NS = 1000000000, RESTART_STEP_S = 60, MAX_ERROR_S = 16 };
 

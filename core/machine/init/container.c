@@ -7,15 +7,15 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "lib/base/buf.h"
-#include "lib/base/log.h"
-#include "machine/init/supervisor.h"
 #include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
+#include "lib/base/buf.h"
+#include "lib/base/log.h"
 #include "lib/port/container_image.h"
 #include "lib/port/file.h"
+#include "machine/init/supervisor.h"
 
 #define WORK_DIR        "/work"
 #define WORK_KUBECONFIG "keelson.kubeconfig"

@@ -1,10 +1,10 @@
 /* See host_resolvers.h. */
 #include "machine/init/host_resolvers.h"
 
-#include "lib/base/mem.h"
 #include "kernel-glue/netlink/links.h"
-#include "lib/port/file.h"
+#include "lib/base/mem.h"
 #include "lib/net/resolve_config.h"
+#include "lib/port/file.h"
 
 enum { FIRST_BYTES = 4096, GROWTH = 16 };
 

@@ -1,4 +1,5 @@
-/* The executor of machine/boot/boot.h: init.c produces the events, actions.c and steps.c do the work. */
+/* The executor of machine/boot/boot.h: init.c produces the events, actions.c and steps.c do the
+ * work. */
 #ifndef INIT_INIT_INT_H
 #define INIT_INIT_INT_H
 

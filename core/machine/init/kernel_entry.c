@@ -4,9 +4,9 @@
 #include <signal.h>
 #include <unistd.h>
 
+#include "kernel-glue/boot/power.h"
 #include "lib/base/str.h"
 #include "machine/init/init.h"
-#include "kernel-glue/boot/power.h"
 
 void kernel_entry_run(int argc, char **argv)
 {

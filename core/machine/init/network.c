@@ -3,13 +3,13 @@
 
 #include <unistd.h>
 
+#include "drivers/host/host_paths.h"
+#include "kernel-glue/abi/mount.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
-#include "drivers/host/host_paths.h"
-#include "machine/init/machine.h"
-#include "kernel-glue/abi/mount.h"
 #include "lib/port/confinement.h"
 #include "lib/port/file.h"
+#include "machine/init/machine.h"
 
 #define LEASE_MOUNT CONFINEMENT_LATE_DIRECTORY "/state"
 

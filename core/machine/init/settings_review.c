@@ -3,11 +3,11 @@
 
 #include <unistd.h>
 
-#include "lib/base/log.h"
-#include "machine/config/config.h"
 #include "kube/health/settings.h"
+#include "lib/base/log.h"
 #include "lib/port/file.h"
 #include "lib/port/machine_layout.h"
+#include "machine/config/config.h"
 
 static const char *review(struct role_env *env, int dir_fd)
 {

@@ -4,8 +4,8 @@
 
 #include "lib/ipc/role_env.h"
 
-/* Replaces such keys of env->settings by their defaults (kube/health/settings.h). Returns which and why,
- * in env's arena, or "". */
+/* Replaces such keys of env->settings by their defaults (kube/health/settings.h). Returns which and
+ * why, in env's arena, or "". */
 const char *settings_review(struct role_env *env);
 /* Allocates pods.hugepages, unless the review rejects it. Failures are logged. */
 void settings_review_huge_pages(struct role_env *env);

@@ -3,14 +3,14 @@
 
 #include "drivers/boot/unmount.h"
 #include "drivers/host/host_quota.h"
-#include "machine/init/init_int.h"
-#include "machine/init/operations/kernel_arguments.h"
-#include "machine/init/setup/setup_nocloud.h"
 #include "kernel-glue/boot/disks.h"
 #include "kernel-glue/boot/early.h"
 #include "kernel-glue/boot/power.h"
 #include "lib/ipc/step_msg.h"
 #include "lib/port/file.h"
+#include "machine/init/init_int.h"
+#include "machine/init/operations/kernel_arguments.h"
+#include "machine/init/setup/setup_nocloud.h"
 
 /* Of a step in this process that reports its result later. */
 enum { IN_PROGRESS = 1 };

@@ -1,11 +1,11 @@
 /* See supervisor_addresses.h. */
 #include "machine/init/supervisor_addresses.h"
 
-#include "machine/node_ip/home.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "machine/init/host_resolvers.h"
 #include "machine/init/supervisor.h"
+#include "machine/node_ip/home.h"
 
 enum { RESOLVERS_MS = 3000 };
 

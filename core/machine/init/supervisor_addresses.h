@@ -1,12 +1,13 @@
 /*
- * On a Linux host, the supervisor runs the choice of machine/node_ip/address.h, and passes its result and
- * the host's resolvers to the roles. On the appliance `lease` does, and these functions do nothing.
+ * On a Linux host, the supervisor runs the choice of machine/node_ip/address.h, and passes its
+ * result and the host's resolvers to the roles. On the appliance `lease` does, and these functions
+ * do nothing.
  */
 #ifndef INIT_SUPERVISOR_ADDRESSES_H
 #define INIT_SUPERVISOR_ADDRESSES_H
 
-#include "machine/node_ip/address.h"
 #include "drivers/netif/address_watch.h"
+#include "machine/node_ip/address.h"
 
 struct supervisor;
 

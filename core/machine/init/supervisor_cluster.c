@@ -4,10 +4,10 @@
 
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
-#include "machine/init/machine.h"
-#include "machine/init/supervisor.h"
 #include "lib/port/dns_socket.h"
 #include "lib/port/file.h"
+#include "machine/init/machine.h"
+#include "machine/init/supervisor.h"
 
 /* All but those that only serve the machine. */
 #define CLUSTER_ROLES (~(1u << ROLE_LOG | 1u << ROLE_LEASE | 1u << ROLE_RESCUE))

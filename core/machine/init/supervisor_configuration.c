@@ -4,10 +4,10 @@
 
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
+#include "lib/port/file.h"
 #include "machine/config/config_sources.h"
 #include "machine/init/machine.h"
 #include "machine/init/supervisor_int.h"
-#include "lib/port/file.h"
 
 /* result: the child's message that has caused the event, or NULL. Returns the refusal of a request,
  * or the failure of the action. */

@@ -10,9 +10,9 @@
 #ifndef INIT_SUPERVISOR_CONFIGURATION_H
 #define INIT_SUPERVISOR_CONFIGURATION_H
 
+#include "lib/ipc/operation.h"
 #include "machine/boot/configuration_trial.h"
 #include "machine/config/config.h"
-#include "lib/ipc/operation.h"
 
 struct supervisor;
 
@@ -34,7 +34,7 @@ struct supervisor_configuration {
     struct net_addr etcd_listen;     /* of the socket that is bound */
     bool etcd_listen_is_flag;
     char node_ip[CONFIG_NODE_IP]; /* for a Linux host; on the appliance, `lease` selects */
-    bool has_imports;             /* keelson.yaml is incomplete: see machine/config/config_import.h */
+    bool has_imports; /* keelson.yaml is incomplete: see machine/config/config_import.h */
     struct loop_timer deadline;
     struct loop_task update;
     configuration_loaded_fn *loaded;

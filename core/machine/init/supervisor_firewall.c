@@ -1,13 +1,13 @@
 /* See supervisor_firewall.h. */
 #include <unistd.h>
 
+#include "drivers/net/socket/socket.h"
+#include "drivers/rules/port_filter.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/json_format.h"
-#include "drivers/net/socket/socket.h"
-#include "drivers/rules/port_filter.h"
-#include "machine/init/supervisor.h"
 #include "lib/port/file.h"
+#include "machine/init/supervisor.h"
 
 enum { RETRY_MS = 5000, ADDRESSES_BYTES = 640 };
 

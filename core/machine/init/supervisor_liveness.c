@@ -1,14 +1,14 @@
 /*
- * Pings each role, and kills one that is stuck (lib/loop/liveness.h). A role has at most one ping to
- * respond to, so its socket does not fill up while it waits for a disk.
+ * Pings each role, and kills one that is stuck (lib/loop/liveness.h). A role has at most one ping
+ * to respond to, so its socket does not fill up while it waits for a disk.
  */
 #include <signal.h>
 
-#include "lib/base/log.h"
-#include "kube/health/processes.h"
-#include "machine/init/supervisor_int.h"
 #include "kernel-glue/boot/service_watchdog.h"
 #include "kernel-glue/boot/spawn.h"
+#include "kube/health/processes.h"
+#include "lib/base/log.h"
+#include "machine/init/supervisor_int.h"
 
 static void ping(struct supervised *r)
 {

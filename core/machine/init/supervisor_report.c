@@ -3,8 +3,8 @@
 
 #include "lib/base/str_buffer.h"
 #include "lib/codec/ascii.h"
-#include "machine/init/supervisor_int.h"
 #include "lib/ipc/machine_report.h"
+#include "machine/init/supervisor_int.h"
 
 _Static_assert((int)ROLE__COUNT <= (int)REPORT_PROCESSES_MAX, "a report has room for all roles");
 

@@ -2,12 +2,12 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "controlplane/keys/disk_key.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
-#include "machine/init/supervisor_int.h"
-#include "controlplane/keys/disk_key.h"
 #include "lib/port/file.h"
 #include "lib/release/version.h"
+#include "machine/init/supervisor_int.h"
 
 #define DEFAULT_TPM "/dev/tpmrm0"
 

@@ -6,16 +6,16 @@
  *                           `------- a secret cannot be read: wait ------'
  *
  * The node's stored format is the name of an empty file, format-N; without one it is 1. A new data
- * directory gets the newest. An older one follows its cluster (lib/port/stored_format.h), when `node`
- * or `control` asks for that. The disk key is a file in memory, which the supervisor never reads.
- * Roles get it from format 2 on. While it cannot be opened, the node is locked: the rescue port
- * runs, and OPERATION_UNLOCK can supply the key, with which the step then runs again.
+ * directory gets the newest. An older one follows its cluster (lib/port/stored_format.h), when
+ * `node` or `control` asks for that. The disk key is a file in memory, which the supervisor never
+ * reads. Roles get it from format 2 on. While it cannot be opened, the node is locked: the rescue
+ * port runs, and OPERATION_UNLOCK can supply the key, with which the step then runs again.
  */
 #ifndef INIT_SUPERVISOR_STATE_H
 #define INIT_SUPERVISOR_STATE_H
 
-#include "machine/init/supervisor_configuration.h"
 #include "lib/port/stored_format.h"
+#include "machine/init/supervisor_configuration.h"
 
 #define STORED_FORMAT_FILE "%s/" STORED_FORMAT_FILE_PREFIX "%u" /* data directory, number */
 

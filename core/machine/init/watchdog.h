@@ -2,8 +2,8 @@
 #ifndef INIT_WATCHDOG_H
 #define INIT_WATCHDOG_H
 
-#include "machine/boot/boot.h"
 #include "lib/loop/loop.h"
+#include "machine/boot/boot.h"
 
 struct watchdogs {
     struct loop *loop;

@@ -1,7 +1,7 @@
 /*
  * What a data disk of the appliance holds: a GPT with one ext4 partition, PARTITION_DATA. The
- * partition's GUID is the disk's ID (lib/port/data_disk.h) and the file system's UUID. As in target.h,
- * one write of the first sector makes each transition:
+ * partition's GUID is the disk's ID (lib/port/data_disk.h) and the file system's UUID. As in
+ * target.h, one write of the first sector makes each transition:
  *
  *   any content --begin--> unfinished --(the caller makes the file system)--finish--> formatted
  *

@@ -3,10 +3,10 @@
 
 #include "lib/base/arch.h"
 #include "lib/base/str_buffer.h"
+#include "lib/port/disk_layout.h"
 #include "machine/config/config.h"
 #include "machine/install/efi_image.h"
 #include "machine/install/volume.h"
-#include "lib/port/disk_layout.h"
 
 #define OLD_VERSION   "0.1.0"
 #define DEFAULT_PATH  "EFI/BOOT/" ARCH_EFI_LOADER

@@ -2,9 +2,9 @@
 #include "machine/install/migration_files.h"
 
 #include "lib/base/str_buffer.h"
-#include "machine/install/efi_image.h"
 #include "lib/port/crypto.h"
 #include "lib/release/version.h"
+#include "machine/install/efi_image.h"
 
 const char *migration_file_name(enum migration_file file)
 {

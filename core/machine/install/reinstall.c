@@ -3,9 +3,9 @@
 
 #include <strings.h>
 
-#include "machine/install/volume.h"
 #include "lib/port/disk_layout.h"
 #include "machine/boot_slots/slots.h"
+#include "machine/install/volume.h"
 
 #define CONFIG_PATH      "keelson.yaml"
 #define LOADER_DIRECTORY "EFI/BOOT/"

@@ -3,9 +3,9 @@
 
 #include "lib/codec/backup_partition.h"
 #include "lib/codec/little_endian.h"
+#include "lib/port/disk_layout.h"
 #include "machine/install/blank.h"
 #include "machine/install/volume.h"
-#include "lib/port/disk_layout.h"
 
 #define BIOS_LOADER_PATH "loader/bios/grub.img"
 

@@ -1,9 +1,9 @@
 /* See address.h. Arrays of two are by family: IPv4, IPv6. */
 #include "machine/node_ip/address.h"
 
-#include "machine/node_ip/classify.h"
 #include "lib/base/str_buffer.h"
 #include "machine/config/node_ip.h"
+#include "machine/node_ip/classify.h"
 
 enum { LIST_TEXT_BYTES = 320 };
 

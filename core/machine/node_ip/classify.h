@@ -10,7 +10,8 @@ enum address_reach {
     ADDRESS_CONTAINERS, /* of a container engine or a CNI plugin */
 };
 
-/* Best first. A LAN may lie in a CIDR of the cluster, which machine/init/cluster_review.h reports. */
+/* Best first. A LAN may lie in a CIDR of the cluster, which machine/init/cluster_review.h reports.
+ */
 enum address_range { ADDRESS_ORDINARY, ADDRESS_IN_SERVICES, ADDRESS_IN_PODS, ADDRESS_UNUSABLE };
 
 enum address_reach address_reach_of(const struct host_address *a);

@@ -3,8 +3,8 @@
 
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
-#include "machine/config/config_sources.h"
 #include "lib/port/file.h"
+#include "machine/config/config_sources.h"
 
 enum { NEW_NODE_MS = 600000, FILE_BYTES = 2 * NET_ADDR_TEXT + 2, PATH_BYTES = START_PATH + 32 };
 

@@ -3,10 +3,10 @@
 #include "lib/base/str_buffer.h"
 #include "lib/codec/json_format.h"
 #include "lib/codec/utf8.h"
+#include "lib/net/url.h"
 #include "lib/port/fd.h"
 #include "lib/port/file.h"
 #include "machine/rescue/requests_int.h"
-#include "lib/net/url.h"
 
 static void succeed(struct rescue_request *q, const char *outcome)
 {

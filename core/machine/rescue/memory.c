@@ -1,8 +1,8 @@
 /* See memory.h. */
 #include "machine/rescue/memory.h"
 
-#include "lib/base/str_buffer.h"
 #include "controlplane/keys/secret_buf.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/fd.h"
 #include "lib/port/file.h"
 

@@ -1,15 +1,15 @@
 /* See requests.h. */
+#include "controlplane/frontend/ui_files.h"
+#include "controlplane/keys/secret_buf.h"
 #include "lib/base/identities.h"
 #include "lib/base/log.h"
 #include "lib/base/version.h"
-#include "machine/config/config.h"
-#include "controlplane/frontend/ui_files.h"
-#include "controlplane/keys/secret_buf.h"
-#include "lib/port/credentials.h"
-#include "lib/port/secret_file.h"
-#include "machine/rescue/requests_int.h"
 #include "lib/net/http/http_status.h"
 #include "lib/net/url.h"
+#include "lib/port/credentials.h"
+#include "lib/port/secret_file.h"
+#include "machine/config/config.h"
+#include "machine/rescue/requests_int.h"
 
 enum { ARENA_MAX_BYTES = 64 * 1024 * 1024, ANYONE = 0 };
 enum { CERTIFICATE_RIGHTS = RESCUE_DIAGNOSE | RESCUE_DATA | RESCUE_SECRETS | RESCUE_CONFIGURE };

@@ -2,10 +2,10 @@
 #ifndef RESCUE_REQUESTS_H
 #define RESCUE_REQUESTS_H
 
-#include "lib/ipc/machine_report.h"
 #include "kube/logs/log_service.h"
-#include "machine/rescue/memory.h"
+#include "lib/ipc/machine_report.h"
 #include "lib/net/revocation_list.h"
+#include "machine/rescue/memory.h"
 
 enum { RESCUE_DOWNLOADS_MAX = 32 }; /* that a session remembers */
 

@@ -2,8 +2,8 @@
 #ifndef RESCUE_REQUESTS_INT_H
 #define RESCUE_REQUESTS_INT_H
 
-#include "machine/rescue/requests.h"
 #include "lib/net/http/body_pipe.h"
+#include "machine/rescue/requests.h"
 
 enum rescue_right {
     RESCUE_DIAGNOSE = 1 << 0,  /* every client that is admitted */

@@ -4,11 +4,11 @@
  * The code is checked first, so only whoever sees the screen can try passphrases. It is used up
  * when both are right.
  */
+#include "controlplane/frontend/ui_files.h"
 #include "lib/base/str_buffer.h"
 #include "lib/base/version.h"
 #include "lib/codec/time.h"
 #include "lib/codec/utf8.h"
-#include "controlplane/frontend/ui_files.h"
 #include "machine/rescue/requests_int.h"
 
 enum { PROMPT_PASSPHRASES = 5, PASSPHRASE_PAUSE_MS = 60 * 1000 };

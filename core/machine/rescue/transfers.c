@@ -9,9 +9,9 @@
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/json_format.h"
+#include "lib/net/url.h"
 #include "lib/port/fd.h"
 #include "machine/rescue/requests_int.h"
-#include "lib/net/url.h"
 
 #define LINES "application/jsonl"
 #define BYTES "application/octet-stream"

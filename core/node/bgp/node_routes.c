@@ -4,8 +4,8 @@
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/base/map.h"
-#include "node/bgp/rib.h"
 #include "lib/port/file.h"
+#include "node/bgp/rib.h"
 
 #define PRESERVED_FILE "bgp-sessions"
 enum { GATHER_MS = 20, LOST_MS = 200, RETRY_MS = 30 * 1000 };

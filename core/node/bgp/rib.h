@@ -7,8 +7,8 @@
 #define BGP_RIB_H
 
 #include "lib/base/map.h"
-#include "node/bgp/update.h"
 #include "lib/ipc/route_feed.h"
+#include "node/bgp/update.h"
 
 enum { BGP_PEER_PREFIXES = 250000 };
 

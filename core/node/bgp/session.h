@@ -9,9 +9,9 @@
 #define BGP_SESSION_H
 
 #include "lib/base/map.h"
-#include "node/bgp/rib.h"
 #include "lib/ipc/role_env.h"
 #include "lib/port/sockets.h"
+#include "node/bgp/rib.h"
 
 struct bgp_session;
 

@@ -2,9 +2,9 @@
 #include "node/bgp/speaker.h"
 
 #include "lib/base/log.h"
-#include "node/bgp/listener.h"
 #include "lib/ipc/role_link.h"
 #include "lib/port/file.h"
+#include "node/bgp/listener.h"
 
 struct speaker {
     struct role_env *env;

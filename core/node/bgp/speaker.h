@@ -1,6 +1,6 @@
 /*
- * The BGP speaker (role `bgp`): advertises the routes that `node` sends it (lib/ipc/route_feed.h) to
- * the peers of keelson.yaml. It has no privileges and no certificate, and sends back the routes
+ * The BGP speaker (role `bgp`): advertises the routes that `node` sends it (lib/ipc/route_feed.h)
+ * to the peers of keelson.yaml. It has no privileges and no certificate, and sends back the routes
  * that it imports, which `node` checks (node_routes.h). While `node` restarts, the routes stay
  * advertised, as the kernel's rules stay in place.
  */

@@ -5,13 +5,13 @@
  */
 #include "node/dns/dns.h"
 
+#include "kube/client/offline.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
-#include "kube/client/offline.h"
-#include "node/dns/clients.h"
-#include "node/dns/resolver.h"
 #include "lib/port/dns_socket.h"
 #include "lib/port/sockets.h"
+#include "node/dns/clients.h"
+#include "node/dns/resolver.h"
 
 enum { MAX_STREAMS = 128, STREAM_IDLE_MS = 10 * 1000, SYNC_PATIENCE_MS = 3000 };
 enum { BIND_RETRY_MS = 5000, BACKLOG = 128, REFUSAL_LOG_MS = 10 * 60 * 1000 };

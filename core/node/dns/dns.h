@@ -32,7 +32,8 @@ int dns_new(const struct dns_options *o, struct dns **ret_dns, struct err *err) 
 void dns_free(struct dns *d);
 /* The machine's, for all other names; port 0 means 53. */
 void dns_set_resolvers(struct dns *d, const struct net_addr *resolvers, size_t count);
-/* It also serves at the first IPv4 address of these, as an endpoint (kube/machine_api/dns_endpoints.h). */
+/* It also serves at the first IPv4 address of these, as an endpoint
+ * (kube/machine_api/dns_endpoints.h). */
 void dns_set_node_addrs(struct dns *d, const struct net_addr *addrs, size_t count);
 
 #endif

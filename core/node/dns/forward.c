@@ -1,8 +1,8 @@
 /* See forward.h. */
 #include "node/dns/forward.h"
 
-#include "node/dns/response_cache.h"
 #include "lib/port/file.h"
+#include "node/dns/response_cache.h"
 
 enum { AUTHORITIES_BYTES = 4 * 1024 * 1024 };
 

@@ -5,9 +5,9 @@
 #include "lib/base/log.h"
 #include "lib/base/prng.h"
 #include "lib/base/str_buffer.h"
+#include "lib/port/crypto.h"
 #include "node/dns/reply.h"
 #include "node/dns/response_cache.h"
-#include "lib/port/crypto.h"
 
 enum { MAX_WAITING = 4096, REPORT_APART_MS = 60 * 1000, QUESTION_BYTES = DNS_NAME_BYTES + 4 };
 

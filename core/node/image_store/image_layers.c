@@ -7,9 +7,9 @@
  * Of several jobs that want a layer one claims it. Each claims from its lowest layer up and stops
  * at another's, so it can finish what it has claimed: no two wait for each other.
  */
+#include "lib/port/fd.h"
 #include "node/image_store/image_msg.h"
 #include "node/image_store/images_int.h"
-#include "lib/port/fd.h"
 
 /* For less, a second process with its own connection and login is slower than waiting. */
 enum { WORTH_A_FETCHER_BYTES = 256 * 1024, MESSAGE_BYTES = 1024 };

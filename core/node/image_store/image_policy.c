@@ -1,8 +1,8 @@
 /* Image signature policy: images.signatures of keelson.yaml. A verified image is marked with a
  * digest of its repository and the keys, so it is verified again when the keys change. */
+#include "kube/registry/digest.h"
 #include "lib/base/str_buffer.h"
 #include "node/image_store/images_int.h"
-#include "kube/registry/digest.h"
 
 static bool covers(struct str prefix, struct str repository)
 {

@@ -1,8 +1,8 @@
 /* Access control: determines the real client address, and applies a route's CIDR rules and basic
  * authentication. */
+#include "lib/port/password.h"
 #include "node/ingress/ingress_int.h"
 #include "node/ingress/target.h"
-#include "lib/port/password.h"
 
 #define BASIC STR("Basic ")
 enum { VERIFIED_MAX = 1024 };

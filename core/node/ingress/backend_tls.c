@@ -1,9 +1,9 @@
 /* Connections to backends, and their TLS settings. A pooled connection serves only backends with
  * the settings that it was opened with. */
 #include "lib/base/str_buffer.h"
-#include "node/ingress/ingress_int.h"
 #include "lib/port/file.h"
 #include "lib/port/tls_peer.h"
+#include "node/ingress/ingress_int.h"
 
 enum { AUTHORITIES_BYTES = 4 * 1024 * 1024 };
 

@@ -10,8 +10,8 @@
 #ifndef INGRESS_CLIENT_LIMITS_H
 #define INGRESS_CLIENT_LIMITS_H
 
-#include "node/ingress/routes.h"
 #include "lib/net/conn.h"
+#include "node/ingress/routes.h"
 
 enum { CLIENT_LIMITS_ENTRIES = 128 * 1024 };
 

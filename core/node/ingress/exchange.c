@@ -11,9 +11,9 @@
  * and the whole body so far is still buffered. An endpoint that got the request and then timed out
  * or responded never gets it again.
  */
+#include "lib/net/url.h"
 #include "node/ingress/ingress_int.h"
 #include "node/ingress/target.h"
-#include "lib/net/url.h"
 
 enum { EXCHANGE_BYTES = 2 * 1024 * 1024, CLIENT_LEFT = 499, LAST_WRITES_MS = 100 };
 enum { MIN_PAUSE_MS = 60 * 1000 }; /* allowed to a client even if the backend gets less */

@@ -5,9 +5,9 @@
  */
 #include "lib/base/str_buffer.h"
 #include "lib/codec/json_format.h"
-#include "node/ingress/ingress_int.h"
 #include "lib/ipc/cluster_net.h"
 #include "lib/net/resolve.h"
+#include "node/ingress/ingress_int.h"
 
 enum { AGAIN_MS = 5000, AGAIN_IF_NONE_MS = 1000 };
 

@@ -1,18 +1,19 @@
 /*
  * Sends route sets and endpoints from the `node` role to the proxy (protocol: ingress_int.h). Until
- * the Service of kube/machine_api/route_set.h names this node, it only listens to a cache that exists anyway.
+ * the Service of kube/machine_api/route_set.h names this node, it only listens to a cache that
+ * exists anyway.
  *
  * Changes are queued by name and sent as the link accepts them, so a slow reader costs no memory.
  * After an allocation failure, everything is resent a little later.
  */
-#include "lib/base/str_buffer.h"
 #include "kube/client/controller.h"
+#include "kube/machine_api/endpoint_address.h"
+#include "lib/base/str_buffer.h"
 #include "lib/codec/json_index.h"
-#include "node/ingress/ingress_int.h"
 #include "lib/ipc/disable.h"
 #include "lib/ipc/role_exit.h"
-#include "kube/machine_api/endpoint_address.h"
 #include "lib/port/fd.h"
+#include "node/ingress/ingress_int.h"
 
 #define BY_SERVICE "ingress-service"
 enum { PART_BYTES = 32 * 1024, QUEUED_BYTES = 256 * 1024, AGAIN_MS = 1000 };

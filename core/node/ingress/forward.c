@@ -2,9 +2,9 @@
  * never passed on: each side gets its own. */
 #include <ctype.h>
 
+#include "lib/net/http/http_upgrade.h"
 #include "node/ingress/ingress_int.h"
 #include "node/ingress/target.h"
-#include "lib/net/http/http_upgrade.h"
 
 #define NAME(literal) {literal, sizeof(literal) - 1}
 #define JOIN(arena, ...)                                 \

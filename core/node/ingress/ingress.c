@@ -2,9 +2,9 @@
  * last configuration while `node` or the API is unavailable. */
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
-#include "node/ingress/ingress_int.h"
 #include "lib/ipc/role_exit.h"
 #include "lib/port/fd.h"
+#include "node/ingress/ingress_int.h"
 
 enum { DRAIN_MS = 4000 }; /* the supervisor waits five seconds */
 

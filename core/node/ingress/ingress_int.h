@@ -3,17 +3,17 @@
 #define INGRESS_INGRESS_INT_H
 
 #include "lib/codec/time.h"
-#include "node/ingress/client_limits.h"
-#include "node/ingress/hash_budget.h"
-#include "node/ingress/ingress.h"
-#include "node/ingress/routes.h"
 #include "lib/ipc/role_link.h"
-#include "lib/port/udp_relay.h"
 #include "lib/net/http/http_pools.h"
 #include "lib/net/http/http_refusals.h"
 #include "lib/net/http/http_server.h"
 #include "lib/net/pool_notes.h"
 #include "lib/net/pool_slot.h"
+#include "lib/port/udp_relay.h"
+#include "node/ingress/client_limits.h"
+#include "node/ingress/hash_budget.h"
+#include "node/ingress/ingress.h"
+#include "node/ingress/routes.h"
 
 /* The feed. An empty text says that the thing is gone. A new link begins with everything, and a
  * Service comes before the set that uses it. */
@@ -362,7 +362,8 @@ struct fields forward_trailers(struct exchange *x, const struct http_head *trail
 /* The headers for the client. head NULL: of a response that is made here. */
 struct fields forward_response(struct exchange *x, const struct http_head *head);
 
-/* ---- variables.c; see kube/machine_api/route_variables.h. Headers and cookies are those of x->headers. ----
+/* ---- variables.c; see kube/machine_api/route_variables.h. Headers and cookies are those of
+ * x->headers. ----
  */
 struct str variables_expand_url(struct exchange *x, struct str text);
 struct str variables_expand_header(struct exchange *x, struct str text);

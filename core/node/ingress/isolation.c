@@ -10,10 +10,10 @@
  * a request need not be the server name.
  */
 #include "lib/base/str_buffer.h"
-#include "node/ingress/ingress_int.h"
 #include "lib/port/ingress_identity.h"
 #include "lib/port/sockets.h"
 #include "lib/port/tls_peer.h"
+#include "node/ingress/ingress_int.h"
 
 #define CLIENT_CERT STR("x-forwarded-client-cert")
 enum { MISDIRECTED = 421 };

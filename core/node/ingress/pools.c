@@ -3,8 +3,8 @@
  * and against a namespace from its first request that finds room in that namespace's share. So idle
  * clients displace only each other, and a slow backend holds up only its own namespace.
  */
-#include "node/ingress/ingress_int.h"
 #include "lib/ipc/machine_report.h"
+#include "node/ingress/ingress_int.h"
 
 enum { CONNECTIONS_MAX = 16384, REQUESTS_MAX = 16384, IDLE_BACKENDS_MAX = 8192 };
 enum { BUFFER_BYTES = 128 * 1024 * 1024, MIRROR_BYTES = 64 * 1024 * 1024 };

@@ -3,10 +3,10 @@
  * takes it over. Every port but a TCPRoute's accepts plain HTTP and TLS, distinguished by the first
  * byte; a route applies to one of them.
  */
+#include "lib/net/conn_stall.h"
 #include "node/ingress/ingress_int.h"
 #include "node/ingress/preread.h"
 #include "node/ingress/target.h"
-#include "lib/net/conn_stall.h"
 
 #define HTTP2_PREFACE STR("PRI * ")
 enum { YEAR_S = 365 * 24 * 3600 };

@@ -1,8 +1,8 @@
 /* The routing table. See routes.h. A site is a layer, a port, a scope and a host; a wildcard host
  * is stored without its asterisk. */
+#include "lib/net/url.h"
 #include "node/ingress/preread.h"
 #include "node/ingress/routes.h"
-#include "lib/net/url.h"
 
 #include <stdlib.h>
 

@@ -1,15 +1,16 @@
-/* Parsed route sets (kube/machine_api/route_set.h) and the routing table built from them. An update touches
- * only that set and its sites. A request keeps a reference to the set that it started with. */
+/* Parsed route sets (kube/machine_api/route_set.h) and the routing table built from them. An update
+ * touches only that set and its sites. A request keeps a reference to the set that it started with.
+ */
 #ifndef INGRESS_ROUTES_H
 #define INGRESS_ROUTES_H
 
-#include "lib/base/map.h"
 #include "kube/cel/regex/regex.h"
 #include "kube/machine_api/route_set.h"
+#include "lib/base/map.h"
 #include "lib/codec/json.h"
+#include "lib/net/http/http1.h"
 #include "lib/port/net_prefix.h"
 #include "lib/port/tls.h"
-#include "lib/net/http/http1.h"
 
 enum { ROUTE_REGEX_STEPS = 1000 * 1000, TALLY_BUCKETS = 12, STATUS_CLASSES = 6 };
 

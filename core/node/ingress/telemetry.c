@@ -3,9 +3,9 @@
 #include "lib/base/log.h"
 #include "lib/base/metrics.h"
 #include "lib/codec/time.h"
-#include "node/ingress/ingress_int.h"
 #include "lib/port/fd.h"
 #include "lib/port/file.h"
+#include "node/ingress/ingress_int.h"
 
 #define LOG_FILE "access.log"
 #define METRIC   "keelson_ingress_"

@@ -1,7 +1,7 @@
 /* Relays raw bytes between two connections, for upgrades, TLSRoutes and TCPRoutes. When one closes,
  * the other is flushed and closed. Route changes do not affect open tunnels. */
-#include "node/ingress/ingress_int.h"
 #include "lib/net/conn_half_close.h"
+#include "node/ingress/ingress_int.h"
 
 struct side {
     struct tunnel *tunnel;

@@ -1,8 +1,8 @@
 /* HTTP/1.1 to backends, with a LIFO keep-alive pool. A retry opens a new connection, because the
  * remaining pooled ones are at least as old as the one that failed. */
-#include "node/ingress/ingress_int.h"
 #include "lib/net/http/http_client.h"
 #include "lib/net/http/http_upgrade.h"
+#include "node/ingress/ingress_int.h"
 
 enum { IDLE_MAX = 512 }; /* of one endpoint */
 

@@ -6,8 +6,8 @@
  *
  * Responses are validated here, since nghttp2 would refuse one for a stray Keep-Alive or Upgrade.
  */
-#include "node/ingress/ingress_int.h"
 #include "lib/net/http/http2_mem.h"
+#include "node/ingress/ingress_int.h"
 
 enum { STREAMS = 100, STREAM_WINDOW = 256 * 1024, SESSION_WINDOW = 4 * 1024 * 1024, PSEUDO = 5 };
 

@@ -6,12 +6,12 @@
 #ifndef NODE_CONTEXT_H
 #define NODE_CONTEXT_H
 
-#include "lib/base/map.h"
 #include "kube/client/cache.h"
 #include "kube/client/offline.h"
+#include "lib/base/map.h"
+#include "lib/port/machine_layout.h"
 #include "node/kubelet/node.h"
 #include "node/kubelet/types.h"
-#include "lib/port/machine_layout.h"
 
 struct node {
     struct node_options o;

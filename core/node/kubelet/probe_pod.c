@@ -5,12 +5,12 @@
 #include "lib/base/log.h"
 #include "lib/codec/json_format.h"
 #include "lib/ipc/disable.h"
+#include "lib/port/probe_image.h"
 #include "node/kubelet/containers/container.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/pod.h"
 #include "node/kubelet/static_pods.h"
 #include "node/kubelet/status/register.h"
-#include "lib/port/probe_image.h"
 
 /* The namespace exists in every cluster, and has no workloads and so no network policies. */
 #define NAMESPACE "kube-node-lease"

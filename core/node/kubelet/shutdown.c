@@ -21,6 +21,8 @@
 
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
+#include "lib/port/machine_operation.h"
+#include "lib/port/shutdown.h"
 #include "node/kubelet/node_int.h"
 #include "node/kubelet/pod.h"
 #include "node/kubelet/static_pods.h"
@@ -28,8 +30,6 @@
 #include "node/kubelet/status/register.h"
 #include "node/kubelet/status/status.h"
 #include "node/kubelet/volumes/volumes.h"
-#include "lib/port/machine_operation.h"
-#include "lib/port/shutdown.h"
 
 enum { LOOK_MS = 100, KILL_MS = 10 * 1000 /* a pod that takes longer to die is stuck */ };
 enum { API_MS = 10 * 1000 }; /* of waiting for the node's taint, or for the status of pods */

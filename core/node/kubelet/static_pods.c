@@ -4,11 +4,11 @@
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/codec/time.h"
+#include "lib/port/crypto.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/pod.h"
 #include "node/kubelet/pods.h"
 #include "node/kubelet/status/status.h"
-#include "lib/port/crypto.h"
 
 #define MIRROR "kubernetes.io/config.mirror"
 

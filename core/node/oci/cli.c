@@ -9,8 +9,8 @@
 #include "lib/base/version.h"
 #include "lib/codec/json_format.h"
 #include "lib/codec/time.h"
-#include "node/oci/cli_int.h"
 #include "lib/port/file.h"
+#include "node/oci/cli_int.h"
 
 enum { ARENA_BYTES = 256 * 1024 * 1024, ANY = -1, EXEC_FAILED = 255 };
 

@@ -3,9 +3,9 @@
 #include <signal.h>
 #include <stdlib.h>
 
-#include "node/oci/cli_int.h"
 #include "lib/port/container_names.h"
 #include "lib/port/file.h"
+#include "node/oci/cli_int.h"
 
 int oci_kill(struct oci_call *call, struct err *err)
 {

@@ -3,9 +3,9 @@
 #include <unistd.h>
 
 #include "lib/base/version.h"
-#include "node/oci/cli_int.h"
 #include "lib/port/container_names.h"
 #include "lib/port/file.h"
+#include "node/oci/cli_int.h"
 
 static void put_text(struct arena *a, struct json *root, const char *path, const char *text)
 {

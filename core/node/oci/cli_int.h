@@ -3,8 +3,8 @@
 #ifndef OCI_CLI_INT_H
 #define OCI_CLI_INT_H
 
-#include "node/oci/reader.h"
 #include "lib/port/standalone.h"
+#include "node/oci/reader.h"
 
 enum { OCI_OUTPUT_BYTES = 64 * 1024 * 1024 };
 

@@ -5,8 +5,8 @@
 #include <unistd.h>
 
 #include "lib/base/map.h"
-#include "node/oci/cli_int.h"
 #include "lib/port/file.h"
+#include "node/oci/cli_int.h"
 
 enum { KEPT_FDS = 65536 };
 

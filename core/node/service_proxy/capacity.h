@@ -1,7 +1,7 @@
 /*
- * Shares the entries of the rules table (table.h) among namespaces, by the rule of lib/base/share.h.
- * A Service needs its ports times its addresses times its endpoints, so a small one can exceed the
- * table. It is then left out, and the others are still updated.
+ * Shares the entries of the rules table (table.h) among namespaces, by the rule of
+ * lib/base/share.h. A Service needs its ports times its addresses times its endpoints, so a small
+ * one can exceed the table. It is then left out, and the others are still updated.
  */
 #ifndef PROXY_CAPACITY_H
 #define PROXY_CAPACITY_H

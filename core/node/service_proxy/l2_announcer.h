@@ -1,6 +1,6 @@
 /*
- * ARP and NDP responders for LoadBalancer IPs, one per interface (lib/net/announcer.h). An interface
- * has a socket only while it has such an IP.
+ * ARP and NDP responders for LoadBalancer IPs, one per interface (lib/net/announcer.h). An
+ * interface has a socket only while it has such an IP.
  */
 #ifndef PROXY_L2_ANNOUNCER_H
 #define PROXY_L2_ANNOUNCER_H

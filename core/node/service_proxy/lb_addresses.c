@@ -3,9 +3,9 @@
 
 #include <stdio.h>
 
+#include "kube/machine_api/node_balancer.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
-#include "kube/machine_api/node_balancer.h"
 #include "lib/ipc/route_feed.h"
 #include "node/service_proxy/l2_announcer.h"
 #include "node/service_proxy/table.h"

@@ -6,8 +6,8 @@
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "lib/ipc/disable.h"
-#include "node/service_proxy/table.h"
 #include "lib/net/http/http_server.h"
+#include "node/service_proxy/table.h"
 
 enum { RETRY_MS = 1000, BACKLOG = 64, NAME_BYTES = 64, RESPONSE_BYTES = 1024 };
 

@@ -1,10 +1,10 @@
 /* See node_balancers.h. */
 #include "node/service_proxy/node_balancers.h"
 
+#include "kube/machine_api/node_balancer.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/base/map.h"
-#include "kube/machine_api/node_balancer.h"
 #include "lib/ipc/start_msg.h"
 
 enum { POLL_MS = 2000, KEY_BYTES = 512 };

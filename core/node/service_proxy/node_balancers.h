@@ -1,8 +1,8 @@
 /*
- * This node's side of LoadBalancer Services at the nodes' addresses (kube/machine_api/node_balancer.h): which
- * of their ports it opens. A port stays closed while a hostPort has it or a socket listens on it.
- * The kernel announces no new listeners, so they are polled, but only while there is such a
- * Service.
+ * This node's side of LoadBalancer Services at the nodes' addresses
+ * (kube/machine_api/node_balancer.h): which of their ports it opens. A port stays closed while a
+ * hostPort has it or a socket listens on it. The kernel announces no new listeners, so they are
+ * polled, but only while there is such a Service.
  */
 #ifndef PROXY_NODE_BALANCERS_H
 #define PROXY_NODE_BALANCERS_H

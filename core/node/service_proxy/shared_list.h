@@ -1,6 +1,7 @@
 /*
- * A list of backends or source ranges that the rules of one owner share (lib/port/rules.h). A changed
- * list is a new one, which succeeds the old one so that the kernel gets only the difference.
+ * A list of backends or source ranges that the rules of one owner share (lib/port/rules.h). A
+ * changed list is a new one, which succeeds the old one so that the kernel gets only the
+ * difference.
  */
 #ifndef PROXY_SHARED_LIST_H
 #define PROXY_SHARED_LIST_H

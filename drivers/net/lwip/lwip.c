@@ -18,11 +18,11 @@
 #include <unistd.h>
 
 #undef mem_free /* lwipopts.h renames it to lwIP's, which cannot free what mem_zalloc returns */
-#include "lib/base/log.h"
-#include "lib/base/mem.h"
 #include "drivers/net/lwip/conflict.h"
 #include "kernel-glue/boot/packet.h"
 #include "kernel-glue/netlink/link_list.h"
+#include "lib/base/log.h"
+#include "lib/base/mem.h"
 #include "lib/port/crypto.h"
 
 enum {

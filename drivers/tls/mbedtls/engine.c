@@ -5,12 +5,12 @@
  */
 #include <mbedtls/ssl.h>
 
-#include "lib/base/arch.h"
-#include "lib/base/identities.h"
-#include "lib/codec/time.h"
 #include "drivers/crypto/crypto_int.h"
 #include "drivers/tls/engine.h"
 #include "drivers/tls/messages.h"
+#include "lib/base/arch.h"
+#include "lib/base/identities.h"
+#include "lib/codec/time.h"
 
 enum { ALERT_RECORD_BYTES = 7, NAMES_BYTES = 4096, SECONDS_A_DAY = 24 * 3600 };
 

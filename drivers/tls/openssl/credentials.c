@@ -5,9 +5,9 @@
 #include <openssl/x509v3.h>
 #include <time.h>
 
+#include "drivers/crypto/openssl_util.h"
 #include "lib/base/limits.h"
 #include "lib/codec/pem.h"
-#include "drivers/crypto/openssl_util.h"
 
 #define PEM_BEGIN STR("-----BEGIN ")
 

@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "lib/base/arch.h"
 #include "drivers/tls/openssl/session.h"
 #include "drivers/tls/openssl/verify.h"
+#include "lib/base/arch.h"
 
 #define TLS13_CIPHERS "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
 /* For a CPU without AES instructions. */

@@ -8,9 +8,9 @@
 #include <openssl/x509v3.h>
 #include <time.h>
 
+#include "drivers/tls/messages.h"
 #include "lib/base/identities.h"
 #include "lib/base/str_buffer.h"
-#include "drivers/tls/messages.h"
 #include "lib/port/credentials.h"
 #include "lib/port/net.h"
 

@@ -1,7 +1,8 @@
 /*
  * An EFI program that takes the place of a kernel image that is split over the ESP and KEELSON-BOOT
- * (core/machine/boot_slots/kernel_image.c). It joins the two parts in memory and has the firmware start them. It
- * does not interpret them: with Secure Boot, the firmware verifies the whole image as usual.
+ * (core/machine/boot_slots/kernel_image.c). It joins the two parts in memory and has the firmware
+ * start them. It does not interpret them: with Secure Boot, the firmware verifies the whole image
+ * as usual.
  */
 #include "image/boot/efi/efi.h"
 

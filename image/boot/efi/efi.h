@@ -1,5 +1,5 @@
-/* What image/boot/mkefi's programs use of UEFI 2.10, chapters 4, 7 to 10, 12 and 13. They are compiled
- * with the firmware's calling convention. */
+/* What image/boot/mkefi's programs use of UEFI 2.10, chapters 4, 7 to 10, 12 and 13. They are
+ * compiled with the firmware's calling convention. */
 #ifndef IMAGE_EFI_EFI_H
 #define IMAGE_EFI_EFI_H
 

@@ -1,6 +1,7 @@
 /*
  * Makes a static program's relocated constants read-only, which musl does only in its dynamic
- * linker. image/libraries/deps.mk adds this to the start file, so no program can be linked without it.
+ * linker. image/libraries/deps.mk adds this to the start file, so no program can be linked without
+ * it.
  */
 #include <elf.h>
 #include <stdint.h>

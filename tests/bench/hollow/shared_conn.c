@@ -3,8 +3,8 @@
 
 #include <nghttp2/nghttp2.h>
 
-#include "lib/base/assert.h"
 #include "drivers/net/socket/socket.h"
+#include "lib/base/assert.h"
 
 enum { WINDOW_BYTES = 1 << 30, CREATED = 201 };
 

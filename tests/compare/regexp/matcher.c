@@ -1,8 +1,8 @@
 /* Keelson's side of compare.py, which describes the protocol. */
 #include <stdio.h>
 
-#include "lib/base/assert.h"
 #include "kube/cel/regex/regex_int.h"
+#include "lib/base/assert.h"
 
 static struct str decode(struct arena *a, struct str hex)
 {

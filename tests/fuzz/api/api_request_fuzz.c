@@ -8,9 +8,9 @@
  *  3. An object that was written passes strict decoding, and is valid as an update of itself.
  *  4. The control plane does not spin, and frees all its memory.
  */
+#include "kube/schema/protobuf/protobuf.h"
 #include "lib/base/log.h"
 #include "lib/codec/yaml/yaml.h"
-#include "kube/schema/protobuf/protobuf.h"
 #include "tests/fuzz/api/request/plane.h"
 #include "tests/fuzz/api/request/script.h"
 #include "tests/fuzz/child.h"

@@ -1,10 +1,10 @@
 /* What reaches the commands from a cluster or a download: text, objects, and a release archive. */
 #include <unistd.h>
 
-#include "lib/base/assert.h"
 #include "cmd/cli/upgrade.h"
-#include "lib/codec/utf8.h"
 #include "kube/health/node.h"
+#include "lib/base/assert.h"
+#include "lib/codec/utf8.h"
 #include "lib/port/file.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

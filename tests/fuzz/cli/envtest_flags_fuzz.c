@@ -1,8 +1,8 @@
 /* The command line of envtest's kube-apiserver, with a word on each line. A refusal has a message.
  */
-#include "lib/base/assert.h"
 #include "cmd/envtest/features.h"
 #include "cmd/envtest/settings.h"
+#include "lib/base/assert.h"
 
 enum { WORDS_MAX = 64, ARENA_BYTES = 64 << 20 };
 

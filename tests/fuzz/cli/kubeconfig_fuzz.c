@@ -1,6 +1,6 @@
 /* A kubeconfig, and what a credential plugin prints. No file is read and no program is run. */
-#include "lib/base/assert.h"
 #include "cmd/cli/credential_plugin.h"
+#include "lib/base/assert.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,9 +1,9 @@
 /* The values of a backup, as `keelson objects restore` takes them. The first line is a selector or
  * empty; each further one has a key, a space and a value. A run then gets the lines again as
  * responses, with a number for a key as their status. */
-#include "lib/base/assert.h"
 #include "kube/object_restore/run.h"
 #include "kube/object_restore/volume.h"
+#include "lib/base/assert.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,6 +1,6 @@
 /* A set of CAs, as the store or a backup holds it: refused, or written back to an equal set. */
-#include "lib/base/assert.h"
 #include "controlplane/keys/ca_set.h"
+#include "lib/base/assert.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

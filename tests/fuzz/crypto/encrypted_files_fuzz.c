@@ -11,8 +11,8 @@
 
 #include "controlplane/backup/sealed_backups.h"
 #include "controlplane/keys/volume_key.h"
-#include "lib/port/file.h"
 #include "controlplane/store/disk/format.h"
+#include "lib/port/file.h"
 #include "tests/unit/controlplane/store/sim_disk.c"
 
 enum { CHOICE_BYTES = 8, MAX_BYTES = 256 * 1024, BACKUP_MAGIC_BYTES = 8 };

@@ -1,9 +1,9 @@
 /* Fuzzes the reading of an annotation: its name on the first line, then its value. */
 #include <stdlib.h>
 
-#include "lib/base/limits.h"
-#include "kube/machine_api/route_variables.h"
 #include "controlplane/controllers/ingress/snippet.h"
+#include "kube/machine_api/route_variables.h"
+#include "lib/base/limits.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

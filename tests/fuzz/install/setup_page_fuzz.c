@@ -4,11 +4,11 @@
  * No code is accepted, and the disk with data is erased only if the query names it twice.
  */
 #include "controlplane/api/auth/signed_code.h"
+#include "controlplane/frontend/page_access.h"
+#include "controlplane/keys/key_bundle.h"
 #include "lib/base/assert.h"
 #include "machine/config/config.h"
-#include "controlplane/frontend/page_access.h"
 #include "machine/install/page/page_plan.h"
-#include "controlplane/keys/key_bundle.h"
 
 #define DISKS                                                                            \
     "[{\"path\":\"/dev/a\",\"sizeBytes\":2000000000,\"usable\":true,\"hasData\":false}," \

@@ -1,6 +1,6 @@
 /* What follows /logs in a request's target, run against a small log. */
-#include "lib/base/assert.h"
 #include "kube/logs/log_query.h"
+#include "lib/base/assert.h"
 #include "lib/net/url.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

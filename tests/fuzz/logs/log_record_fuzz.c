@@ -1,6 +1,6 @@
 /* A log in every format, after itself in the stored one. The output has no control characters. */
-#include "lib/base/assert.h"
 #include "kube/logs/log_query.h"
+#include "lib/base/assert.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,8 +1,8 @@
 /* Dumps and notifications of rtnetlink, and the choice of a node's addresses after each message. */
-#include "machine/node_ip/address.h"
-#include "lib/base/assert.h"
 #include "kernel-glue/netlink/address_list.h"
 #include "kernel-glue/netlink/netlink.h"
+#include "lib/base/assert.h"
+#include "machine/node_ip/address.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -2,10 +2,10 @@
  * partition, a boot entry. */
 #include <zlib.h>
 
+#include "drivers/boot/efi_boot.h"
 #include "lib/base/assert.h"
 #include "lib/codec/backup_partition.h"
 #include "lib/codec/little_endian.h"
-#include "drivers/boot/efi_boot.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,8 +1,8 @@
 /* What is read of a disk that a data disk's selector matches, and of a Node's annotation. */
-#include "lib/base/assert.h"
-#include "machine/install/data_disk_layout.h"
 #include "kube/volume/data_disks.h"
 #include "kube/volume/volume_capacity.h"
+#include "lib/base/assert.h"
+#include "machine/install/data_disk_layout.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

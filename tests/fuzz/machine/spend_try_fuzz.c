@@ -1,8 +1,8 @@
 /* An ESP on which the U-Boot driver counts a boot. It may change only one '1', to '0'. */
 #include <string.h>
 
-#include "lib/base/assert.h"
 #include "image/media/rpi4/spend_try.h"
+#include "lib/base/assert.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

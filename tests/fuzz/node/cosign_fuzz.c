@@ -2,9 +2,9 @@
  * A signature as a registry serves it: its descriptor on the first line, then its layer. The seeds
  * are signed by this key for sha256:aa. Checked: nothing makes them hold for another image.
  */
+#include "kube/registry/cosign.h"
 #include "lib/base/assert.h"
 #include "lib/base/limits.h"
-#include "kube/registry/cosign.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

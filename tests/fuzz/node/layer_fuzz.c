@@ -22,11 +22,11 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "drivers/image/tree.h"
+#include "drivers/image/unpack.h"
 #include "lib/base/arena.h"
 #include "lib/base/assert.h"
 #include "lib/base/log.h"
-#include "drivers/image/tree.h"
-#include "drivers/image/unpack.h"
 #include "lib/port/volume_archive.h"
 #include "tests/fuzz/child.h"
 #include "tests/lib/needs.h"

@@ -1,6 +1,6 @@
 /* A line of the mount table, in which pods choose the paths and sources. */
-#include "lib/base/assert.h"
 #include "kernel-glue/abi/mountinfo.h"
+#include "lib/base/assert.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 

@@ -16,14 +16,14 @@
  */
 #include <ctype.h>
 
+#include "controlplane/etcd_api/etcd.h"
+#include "controlplane/etcd_api/space.h"
 #include "lib/base/log.h"
 #include "lib/base/map.h"
 #include "lib/codec/protowire.h"
-#include "controlplane/etcd_api/etcd.h"
-#include "controlplane/etcd_api/space.h"
+#include "lib/net/http/grpc_client.h"
 #include "tests/fuzz/simulation.h"
 #include "tests/unit/controlplane/store/sim_disk.h"
-#include "lib/net/http/grpc_client.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,8 +1,8 @@
 /* The HTTP/2 client of the API against a scripted server; see http2_script.h. The step `o` retires
  * the connection. */
 #include "lib/base/assert.h"
-#include "tests/fuzz/wire/http2_script.h"
 #include "lib/net/http/http2_client.h"
+#include "tests/fuzz/wire/http2_script.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -18,8 +18,8 @@
 #ifndef TESTS_FUZZ_WIRE_HTTP2_SCRIPT_H
 #define TESTS_FUZZ_WIRE_HTTP2_SCRIPT_H
 
-#include "tests/fuzz/simulation.h"
 #include "lib/net/http/http_client.h"
+#include "tests/fuzz/simulation.h"
 
 enum { HTTP2_SCRIPT_PORT = 1 };
 

@@ -2,10 +2,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "lib/base/assert.h"
-#include "lib/base/mem.h"
 #include "drivers/net/lwip/conflict.h"
 #include "drivers/net/lwip/dhcp.h"
+#include "lib/base/assert.h"
+#include "lib/base/mem.h"
 #include "lib/net/sntp.h"
 
 #define LABEL "abcdefghijklmnopqrstuvwxyz0123456789-"

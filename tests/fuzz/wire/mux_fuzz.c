@@ -6,8 +6,8 @@
 #include <unistd.h>
 
 #include "drivers/net/socket/socket.h"
-#include "tests/unit/drivers/steady_poll.h"
 #include "lib/net/mux.h"
+#include "tests/unit/drivers/steady_poll.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -2,8 +2,8 @@
 #include <stdio.h>
 
 #include "aging.h"
-#include "lib/base/base64.h"
 #include "kube/machine_api/token_annotation.h"
+#include "lib/base/base64.h"
 #include "lib/codec/jwt.h"
 
 #define NAMESPACE "/api/v1/namespaces/default"

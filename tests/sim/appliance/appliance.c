@@ -1,10 +1,10 @@
 /* The part of call.h that is linked into the simulated program. */
 #include "lib/base/assert.h"
 #include "lib/base/str_buffer.h"
+#include "lib/port/file.h"
 #include "machine/agent/agent.h"
 #include "machine/agent/reset.h"
 #include "node/kubelet/node.h"
-#include "lib/port/file.h"
 #include "tests/sim/appliance/call.h"
 #include "tests/sim/world/guest.h"
 

@@ -3,8 +3,8 @@
 
 #include <stdlib.h>
 
-#include "lib/codec/patch.h"
 #include "kube/schema/schema.h"
+#include "lib/codec/patch.h"
 #include "tests/sim/boot/process.h"
 
 enum { LATENCY_MS = 10, SEGMENTS_MAX = 8 };

@@ -3,8 +3,8 @@
 #include <zlib.h>
 
 #include "lib/base/mem.h"
-#include "machine/install/blank.h"
 #include "lib/port/disk_layout.h"
+#include "machine/install/blank.h"
 #include "tests/sim/boot/sim.h"
 
 /* For partition tables, which are mostly zeros: the real CRC would take a quarter of a run. */

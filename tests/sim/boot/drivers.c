@@ -1,7 +1,6 @@
 /* The drivers and steps that need a real kernel, tool or store. */
 #include <fcntl.h>
 
-#include "lib/codec/backup_partition.h"
 #include "drivers/boot/boot_disk.h"
 #include "drivers/boot/crash_record.h"
 #include "drivers/boot/device_links.h"
@@ -14,9 +13,10 @@
 #include "drivers/host/inventory.h"
 #include "drivers/install/boot_entry.h"
 #include "drivers/install/target_files.h"
+#include "lib/codec/backup_partition.h"
+#include "lib/port/file.h"
 #include "machine/init/setup/setup_int.h"
 #include "machine/install/blank.h"
-#include "lib/port/file.h"
 #include "tests/sim/boot/process.h"
 
 #pragma GCC diagnostic ignored "-Wunused-parameter"

@@ -3,13 +3,13 @@
 #include <openssl/pem.h>
 #include <stdlib.h>
 
-#include "lib/codec/little_endian.h"
-#include "machine/config/disk_image/fat_int.h"
 #include "drivers/boot/efi_boot.h"
 #include "drivers/boot/system_image.h"
 #include "drivers/host/host_paths.h"
+#include "lib/codec/little_endian.h"
 #include "lib/port/disk_layout.h"
 #include "lib/release/manifest.h"
+#include "machine/config/disk_image/fat_int.h"
 #include "tests/sim/boot/sim.h"
 
 enum { FAT_SECTORS = 380, TABLE_SECTORS = 3, MIB_SECTORS = MIB / SECTOR_BYTES };

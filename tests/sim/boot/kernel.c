@@ -1,8 +1,6 @@
 /* kernel-glue: watchdogs, the end of a shutdown, devices and the mounted ESP. */
 #include <sys/sysinfo.h>
 
-#include "lib/base/mem.h"
-#include "machine/init/machine.h"
 #include "kernel-glue/boot/boot_guard.h"
 #include "kernel-glue/boot/button.h"
 #include "kernel-glue/boot/disks.h"
@@ -10,7 +8,9 @@
 #include "kernel-glue/boot/power.h"
 #include "kernel-glue/boot/terminals.h"
 #include "kernel-glue/boot/uevent.h"
+#include "lib/base/mem.h"
 #include "lib/port/machine_usage.h"
+#include "machine/init/machine.h"
 #include "tests/sim/boot/process.h"
 
 #pragma GCC diagnostic ignored "-Wunused-parameter"

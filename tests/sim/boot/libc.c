@@ -11,8 +11,8 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "lib/base/mem.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/mem.h"
 #include "tests/sim/boot/process.h"
 
 #pragma GCC diagnostic ignored "-Wunused-parameter"

@@ -1,10 +1,11 @@
 /*
- * The firmware and systemd-boot, after the Boot Loader Specification and without core/machine/boot_slots.
- * At every power-on, each entry must be a complete release, and one of them must be good.
+ * The firmware and systemd-boot, after the Boot Loader Specification and without
+ * core/machine/boot_slots. At every power-on, each entry must be a complete release, and one of
+ * them must be good.
  */
-#include "machine/install/efi_image.h"
 #include "kernel-glue/boot/early.h"
 #include "lib/port/disk_layout.h"
+#include "machine/install/efi_image.h"
 #include "tests/sim/boot/sim.h"
 
 enum { ENTRIES_MAX = 8, PATH_BYTES = 160 };

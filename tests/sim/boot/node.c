@@ -2,9 +2,9 @@
 #include <sys/utsname.h>
 
 #include "controlplane/join/api_client.h"
-#include "machine/agent/parts.h"
 #include "lib/port/probe_image.h"
 #include "lib/port/tls.h"
+#include "machine/agent/parts.h"
 #include "tests/sim/boot/api.h"
 #include "tests/sim/boot/process.h"
 

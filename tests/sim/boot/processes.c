@@ -11,11 +11,11 @@
 #include <unistd.h>
 
 #include "drivers/loop/epoll.h"
+#include "kernel-glue/boot/spawn.h"
+#include "lib/port/crypto.h"
 #include "machine/init/init.h"
 #include "machine/init/init_int.h"
 #include "machine/init/setup/setup.h"
-#include "kernel-glue/boot/spawn.h"
-#include "lib/port/crypto.h"
 #include "tests/sim/boot/process.h"
 #include "tests/sim/world/coroutine.h"
 

@@ -1,12 +1,12 @@
 /* The supervised processes: `node`, the fake `runtime`, and models of the others. */
-#include "machine/config/config.h"
+#include "cmd/main/node_role.h"
+#include "cmd/main/runtime_role.h"
 #include "drivers/loop/epoll.h"
 #include "drivers/net/socket/socket.h"
 #include "kernel-glue/boot/spawn.h"
 #include "lib/ipc/role_exit.h"
-#include "cmd/main/node_role.h"
-#include "cmd/main/runtime_role.h"
 #include "lib/port/file.h"
+#include "machine/config/config.h"
 #include "tests/sim/boot/process.h"
 #include "tests/sim/runtime/host/containers.h"
 

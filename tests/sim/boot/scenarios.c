@@ -2,8 +2,8 @@
 #include <stdlib.h>
 
 #include "lib/codec/backup_partition.h"
-#include "machine/config/config_sources.h"
 #include "lib/port/disk_layout.h"
+#include "machine/config/config_sources.h"
 #include "tests/sim/boot/process.h"
 
 static bool is_ready(void)

@@ -4,10 +4,11 @@
  * start of a container and signal to one, the kubelet's registration and shutdown, and each write
  * of the NodeMachine. It then runs again for each point and each fault that applies there.
  *
- * Real: PID 1 from init_main (core/machine/boot, the supervisor), its setup steps and operations, the code
- * for slots, FAT, GPT, atomic files, erasing, signatures and configuration, the installer's choice
- * and layout of a disk, and the `node` process from node_role_run, with the kubelet and the machine
- * agent. It runs one pod, and in a trial the probe pod, on the fake runtime of tests/sim/runtime.
+ * Real: PID 1 from init_main (core/machine/boot, the supervisor), its setup steps and operations,
+ * the code for slots, FAT, GPT, atomic files, erasing, signatures and configuration, the
+ * installer's choice and layout of a disk, and the `node` process from node_role_run, with the
+ * kubelet and the machine agent. It runs one pod, and in a trial the probe pod, on the fake runtime
+ * of tests/sim/runtime.
  *
  * Modelled, by definitions that the linker prefers to the real ones:
  *   disk.c, file_system.c, libc.c   a disk with a write cache; ext4 as in tests/sim/world

@@ -5,8 +5,8 @@
 #include <sys/param.h>
 #include <sys/socket.h>
 
-#include "lib/base/mem.h"
 #include "kernel-glue/boot/spawn.h"
+#include "lib/base/mem.h"
 #include "lib/ipc/imsg_lossy.h"
 #include "lib/ipc/imsg_tail.h"
 #include "tests/sim/boot/process.h"

@@ -3,10 +3,10 @@
 
 #include <stdlib.h>
 
+#include "controlplane/controllers/upgrade/upgrade.h"
 #include "lib/base/assert.h"
 #include "lib/base/map.h"
 #include "lib/codec/time.h"
-#include "controlplane/controllers/upgrade/upgrade.h"
 #include "tests/sim/cluster/machines.h"
 
 enum { WATCH_S = 30, NOTICE_S = 10, LAG_S = 90, RESET_PENDING_S = 240 };

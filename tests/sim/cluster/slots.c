@@ -3,8 +3,8 @@
 
 #include <signal.h>
 
-#include "lib/base/assert.h"
 #include "keelson_version.h"
+#include "lib/base/assert.h"
 #include "lib/release/manifest.h"
 
 enum { MAX_STAGING_MS = 10000, MAX_FIRMWARE_S = 15, SLOW_FIRMWARE_S = 90 };

@@ -1,7 +1,7 @@
 /*
  * The boot slots of simulated appliances, and the operations that PID 1 would run for the machine
- * agent (tests/sim/appliance/call.h). As in core/machine/boot_slots/slots.h, an activated slot boots once, and
- * any reboot before it is confirmed rolls it back. So does the end of its trial.
+ * agent (tests/sim/appliance/call.h). As in core/machine/boot_slots/slots.h, an activated slot
+ * boots once, and any reboot before it is confirmed rolls it back. So does the end of its trial.
  *
  * Invariant: while a control plane node is between two releases, no other node is.
  */

@@ -1,11 +1,11 @@
 /* See volumes.h. */
 #include "tests/sim/cluster/volumes.h"
 
+#include "kube/volume/storage.h"
+#include "kube/volume/volume_copy.h"
 #include "lib/base/assert.h"
 #include "lib/base/map.h"
 #include "lib/base/str_buffer.h"
-#include "kube/volume/storage.h"
-#include "kube/volume/volume_copy.h"
 #include "tests/sim/cluster/machines.h"
 #include "tests/sim/cluster/workloads.h"
 

@@ -1,9 +1,9 @@
 /* See workloads.h. */
 #include "tests/sim/cluster/workloads.h"
 
+#include "kube/volume/volume_encryption.h"
 #include "lib/codec/condition.h"
 #include "lib/codec/json_format.h"
-#include "kube/volume/volume_encryption.h"
 #include "tests/sim/cluster/owner.h"
 #include "tests/sim/cluster/volumes.h"
 

@@ -3,8 +3,8 @@
 
 #include <stdlib.h>
 
-#include "tests/sim/controllers/requests.h"
 #include "lib/net/mdns.h"
+#include "tests/sim/controllers/requests.h"
 
 enum { PEER_PORT = 2380, FIRST_FREE_OCTET = 20, FREE_OCTETS = 24, PROBING_MS = 5000 };
 

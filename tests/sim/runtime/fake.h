@@ -1,7 +1,8 @@
 /*
- * The role `runtime` of simulated machines: lib/port/runtime.h behind the real lib/ipc/runtime_serve.h,
- * with the errors of drivers/runtime. Every image is present, and the pod network always works.
- * A call that no scenario needs has no function, so it crashes the role and fails the run.
+ * The role `runtime` of simulated machines: lib/port/runtime.h behind the real
+ * lib/ipc/runtime_serve.h, with the errors of drivers/runtime. Every image is present, and the pod
+ * network always works. A call that no scenario needs has no function, so it crashes the role and
+ * fails the run.
  */
 #ifndef TESTS_SIM_RUNTIME_FAKE_H
 #define TESTS_SIM_RUNTIME_FAKE_H

@@ -1,7 +1,7 @@
 /* Replaces core/cmd/main/runtime_role.c; see fake.h. */
+#include "cmd/main/runtime_role.h"
 #include "lib/base/assert.h"
 #include "lib/ipc/runtime_serve.h"
-#include "cmd/main/runtime_role.h"
 #include "lib/port/file.h"
 #include "tests/sim/runtime/fake.h"
 #include "tests/sim/world/guest.h"

@@ -3,9 +3,9 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "drivers/volume/deleted.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/disk_space.h"
 #include "lib/port/file.h"
 #include "lib/port/volume_copy_call.h"

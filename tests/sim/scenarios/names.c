@@ -1,5 +1,6 @@
 /* Two machines never act as one Node. A new machine gets a certificate once the name's Lease has
- * not been renewed for 20 seconds, and then observes it for 15; see controlplane/join/name_claim.h. */
+ * not been renewed for 20 seconds, and then observes it for 15; see controlplane/join/name_claim.h.
+ */
 #include "tests/sim/scenarios/observe.h"
 
 #define FIRST (&machines[1])

@@ -1,8 +1,8 @@
 /* See api.h. One task runs the event loop of all clients. */
 #include "api.h"
 
-#include "kube/client/https.h"
 #include "kernel.h"
+#include "kube/client/https.h"
 
 enum { REQUEST_MS = 12 * 1000, BODY_BYTES = 1 << 28 };
 

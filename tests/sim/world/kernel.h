@@ -14,8 +14,8 @@
 #include <sys/statfs.h>
 #include <sys/syscall.h>
 
-#include "lib/base/buf.h"
 #include "file_system.h"
+#include "lib/base/buf.h"
 #include "streams.h"
 #include "world.h"
 

@@ -8,9 +8,9 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "lib/base/str_buffer.h"
 #include "guest.h"
 #include "kernel.h"
+#include "lib/base/str_buffer.h"
 
 /* Offsets in a space. The program is at 0, and the gap above it catches stack overflows. */
 #define STACK_START  (120ul << 20)

@@ -3,8 +3,8 @@
 #include <sys/types.h>
 #include <time.h>
 
-#include "lib/base/version.h"
 #include "keelson_version.h"
+#include "lib/base/version.h"
 #include "world.h"
 
 #pragma GCC diagnostic ignored "-Wmissing-prototypes"

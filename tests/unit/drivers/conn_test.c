@@ -6,10 +6,10 @@
 
 #include <cmocka.h>
 
-#include "lib/base/mem.h"
 #include "drivers/net/socket/socket.h"
-#include "steady_poll.h"
+#include "lib/base/mem.h"
 #include "lib/net/conn.h"
+#include "steady_poll.h"
 
 enum { PATIENCE_MS = 1000 };
 

@@ -19,11 +19,11 @@
 
 #include <cmocka.h>
 
-#include "kube/client/https.h"
 #include "drivers/net/socket/socket.h"
-#include "steady_poll.h"
+#include "kube/client/https.h"
 #include "lib/net/http/http_client.h"
 #include "lib/net/http/http_server.h"
+#include "steady_poll.h"
 
 enum { BIG = 3 * 1000 * 1000, CHUNK = 10 * 1000 };
 

@@ -22,9 +22,9 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "kube/machine_api/address_group.h"
 #include "drivers/netif/netif.h"
 #include "drivers/rules/policy.h"
+#include "kube/machine_api/address_group.h"
 #include "node/kubelet/policy/policy_table.h"
 #include "policy_reference.h"
 #include "tests/lib/needs.h"

@@ -7,8 +7,8 @@
 
 #include <cmocka.h>
 
-#include "lib/base/prng.h"
 #include "drivers/loop/epoll.h"
+#include "lib/base/prng.h"
 #include "lib/ipc/role_link.h"
 
 enum { TAG = 1, MAX_BYTES = 60 * 1024 };

@@ -7,9 +7,9 @@
 
 #include <cmocka.h>
 
+#include "lib/net/http/http_server.h"
 #include "lib/port/crypto.h"
 #include "lib/port/tls.h"
-#include "lib/net/http/http_server.h"
 
 enum { SEND_QUEUE = 2 * 1024 * 1024, PAYLOAD = 3 * 1024 * 1024, SLOW = 4096, TURNS = 8 };
 static const char payload[PAYLOAD];

@@ -9,9 +9,9 @@
 #include <cmocka.h>
 
 #include "drivers/net/socket/socket.h"
-#include "steady_poll.h"
 #include "lib/net/conn.h"
 #include "lib/net/http/url_client.h"
+#include "steady_poll.h"
 
 enum { MAX_PEERS = 256, MAX_REQUESTS = 64, BIG = 24 * 1024 * 1024, CHUNK = 64 * 1024 };
 

@@ -8,8 +8,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "lib/base/field.h"
 #include "engine_fixture.h"
+#include "lib/base/field.h"
 #include "lib/port/file.h"
 #include "lib/port/volume_dir.h"
 #include "tests/lib/needs.h"

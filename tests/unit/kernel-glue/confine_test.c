@@ -17,10 +17,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "lib/base/log.h"
-#include "lib/base/thread.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/boot/confine.h"
+#include "lib/base/log.h"
+#include "lib/base/thread.h"
 #include "tests/lib/needs.h"
 
 /* Exits with its line number, which the failed assertion prints. */

@@ -5,9 +5,9 @@
 
 #include "controlplane/api/metrics.h"
 #include "controlplane/api/problems.h"
+#include "controlplane/store/replica_status.h"
 #include "lib/base/log.h"
 #include "lib/loop/busy_time.h"
-#include "controlplane/store/replica_status.h"
 
 enum {
     CHECK_MS = 5000,

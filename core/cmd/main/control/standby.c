@@ -3,11 +3,11 @@
 
 #include "controlplane/api/local.h"
 #include "controlplane/api/verbs/node_pods.h"
-#include "lib/base/log.h"
+#include "controlplane/scheduler/sched.h"
 #include "kube/client/catch_up.h"
+#include "lib/base/log.h"
 #include "lib/ipc/disable.h"
 #include "lib/port/zone_dir.h"
-#include "controlplane/scheduler/sched.h"
 
 struct standby {
     struct standby_options o;

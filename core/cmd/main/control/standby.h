@@ -11,8 +11,8 @@
 #define MAIN_CONTROL_STANDBY_H
 
 #include "controlplane/api/api.h"
-#include "lib/ipc/role_env.h"
 #include "controlplane/store/store.h"
+#include "lib/ipc/role_env.h"
 
 /* With fewer pods, a new leader fills its caches in a fraction of the time of an election. */
 enum { STANDBY_MIN_PODS = 1000 };

@@ -2,8 +2,8 @@
 #ifndef MAIN_CONTROL_STORE_LIMITS_H
 #define MAIN_CONTROL_STORE_LIMITS_H
 
-#include "lib/ipc/role_env.h"
 #include "controlplane/store/store.h"
+#include "lib/ipc/role_env.h"
 
 void store_limits_set(struct store_options *o, const struct role_env *env);
 

@@ -1,14 +1,14 @@
 /*
  * Addresses and routes: see lease_int.h.
  *
- * The best port with an address provides the preferred routes. machine/node_ip/address.h ranks the ports,
- * and chooses the node's addresses.
+ * The best port with an address provides the preferred routes. machine/node_ip/address.h ranks the
+ * ports, and chooses the node's addresses.
  */
+#include "cmd/main/lease/lease_int.h"
+#include "kernel-glue/netlink/managed.h"
 #include "lib/base/mem.h"
 #include "lib/base/str_buffer.h"
 #include "machine/config/host_dns.h"
-#include "kernel-glue/netlink/managed.h"
-#include "cmd/main/lease/lease_int.h"
 
 enum {
     LINK_WAIT_MS = 3000,    /* at boot, for a better NIC to get a link */

@@ -12,14 +12,14 @@
 #ifndef MAIN_LEASE_LEASE_INT_H
 #define MAIN_LEASE_LEASE_INT_H
 
-#include "machine/node_ip/home.h"
-#include "machine/config/host_network.h"
 #include "drivers/host/stable_mac.h"
 #include "drivers/net/lwip/lease_file.h"
 #include "drivers/net/lwip/lwip.h"
 #include "drivers/netif/address_watch.h"
 #include "lib/ipc/role_env.h"
 #include "lib/net/ntp_client.h"
+#include "machine/config/host_network.h"
+#include "machine/node_ip/home.h"
 
 enum { LEASE_MAX_LINKS = 64, LEASE_MAX_PORTS = 32, LEASE_NOTICE = 600, LEASE_REPORT = 4096 };
 enum { LEASE_SETTLE_MS = 10000 }; /* a missing NIC, link or DHCP server is a problem after this */

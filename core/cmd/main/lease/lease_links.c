@@ -2,9 +2,9 @@
  * Links: see lease_int.h. Each change to a link causes an event and so another reconciliation,
  * which is where a new bond or VLAN is set up further.
  */
-#include "lib/base/str_buffer.h"
-#include "kernel-glue/netlink/links.h"
 #include "cmd/main/lease/lease_int.h"
+#include "kernel-glue/netlink/links.h"
+#include "lib/base/str_buffer.h"
 
 enum { MEMBER_WAIT_MS = 5000 };
 

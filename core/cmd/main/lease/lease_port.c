@@ -9,11 +9,11 @@
  */
 #include <unistd.h>
 
+#include "cmd/main/lease/lease_int.h"
+#include "kernel-glue/boot/packet.h"
 #include "lib/base/log.h"
 #include "lib/base/mem.h"
 #include "lib/base/str_buffer.h"
-#include "kernel-glue/boot/packet.h"
-#include "cmd/main/lease/lease_int.h"
 #include "lib/port/file.h"
 
 enum {

@@ -5,11 +5,11 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "cmd/main/lease/lease_int.h"
+#include "kernel-glue/netlink/netlink.h"
 #include "lib/base/log.h"
 #include "lib/base/mem.h"
 #include "lib/base/str_buffer.h"
-#include "kernel-glue/netlink/netlink.h"
-#include "cmd/main/lease/lease_int.h"
 
 enum { RETRY_MS = 5000, AFTER_FAILURE_MS = 1000 };
 

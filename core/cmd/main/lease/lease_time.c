@@ -1,7 +1,7 @@
 /* NTP: see lease_int.h. PID 1 adjusts the clock. */
-#include "lib/base/str_buffer.h"
-#include "kernel-glue/boot/clock.h"
 #include "cmd/main/lease/lease_int.h"
+#include "kernel-glue/boot/clock.h"
+#include "lib/base/str_buffer.h"
 
 int64_t lease_time_now_s(const struct lease_role *r)
 {

@@ -2,10 +2,10 @@
  * A new configuration, or its revert, restarts this process, and links outlive it. So a link's
  * alias says what was done to it: how a bond or VLAN was configured, or a NIC's original MTU.
  */
+#include "cmd/main/lease/lease_int.h"
+#include "kernel-glue/netlink/links.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
-#include "kernel-glue/netlink/links.h"
-#include "cmd/main/lease/lease_int.h"
 
 #define PREFIX     "keelson: "
 #define MTU_PREFIX PREFIX "mtu was "

@@ -9,8 +9,8 @@
 #include "controlplane/api/reply.h"
 #include "controlplane/api/server.h"
 #include "controlplane/api/status.h"
-#include "lib/codec/names.h"
 #include "kube/health/cluster.h"
+#include "lib/codec/names.h"
 #include "lib/port/crypto.h"
 
 enum { MAX_FINDINGS = 500, MAX_ONLY_PROBLEMS = 2000 };

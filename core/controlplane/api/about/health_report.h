@@ -3,9 +3,9 @@
  *
  *   {"problems": [FINDING], "notes": [FINDING], "omitted": COUNT, "forbidden": [RESOURCE]}
  *
- * kube/health/report.h describes a finding. Any authenticated user may request it, because it covers
- * only what that user may list. It reads this member's replica, in steps. With the
- * parameter HEALTH_ONLY_PROBLEMS it skips the workloads, which cause only notes, and omits less.
+ * kube/health/report.h describes a finding. Any authenticated user may request it, because it
+ * covers only what that user may list. It reads this member's replica, in steps. With the parameter
+ * HEALTH_ONLY_PROBLEMS it skips the workloads, which cause only notes, and omits less.
  *
  * HEALTH_METRICS_PATH counts the same problems by reason and kind. It names no object, and covers
  * the whole cluster for whoever may get that path.

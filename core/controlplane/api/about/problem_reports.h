@@ -1,5 +1,6 @@
 /*
- * Carries each member's faults (controlplane/api/problems.h) to the others, and serves them at /problems:
+ * Carries each member's faults (controlplane/api/problems.h) to the others, and serves them at
+ * /problems:
  *
  *   {"items": [{"member": NAME, "problems": [TEXT], "warnings": [TEXT]}]}
  *

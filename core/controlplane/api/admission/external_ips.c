@@ -7,9 +7,9 @@
 #include "controlplane/api/auth/auth.h"
 #include "controlplane/api/status.h"
 #include "controlplane/api/write.h"
+#include "kube/schema/gateway_api.h"
 #include "lib/base/map.h"
 #include "lib/codec/json_list_index.h"
-#include "kube/schema/gateway_api.h"
 
 enum { REASON_BYTES = 1000 };
 

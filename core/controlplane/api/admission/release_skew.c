@@ -5,8 +5,8 @@
 #include "controlplane/api/object.h"
 #include "controlplane/api/server.h"
 #include "controlplane/api/status.h"
-#include "kube/cel/regex/regex.h"
 #include "controlplane/store/format.h"
+#include "kube/cel/regex/regex.h"
 
 enum { UNICODE_CLASSES_FORMAT = 4 };
 

@@ -2,8 +2,8 @@
 #ifndef API_AGGREGATE_SWAGGER_H
 #define API_AGGREGATE_SWAGGER_H
 
-#include "lib/port/crypto.h"
 #include "kube/schema/openapi/openapi.h"
+#include "lib/port/crypto.h"
 
 enum { SWAGGER_BYTES = 16 * 1024 * 1024 };
 

@@ -1,4 +1,5 @@
-/* Serves the audit log in steps (controlplane/api/pacer.h), as far as it was written when the request came. */
+/* Serves the audit log in steps (controlplane/api/pacer.h), as far as it was written when the
+ * request came. */
 #include "controlplane/api/audit/audit.h"
 #include "controlplane/api/audit/backends.h"
 #include "controlplane/api/reply.h"

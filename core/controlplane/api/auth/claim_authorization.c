@@ -3,8 +3,8 @@
 
 #include "controlplane/api/auth/auth.h"
 #include "controlplane/api/server.h"
-#include "lib/base/limits.h"
 #include "kube/dra/devices.h"
+#include "lib/base/limits.h"
 
 /* NULL if the writer has the permission. */
 static const char *denial(const struct write *w, const char *verb, const char *subresource,

@@ -6,9 +6,9 @@
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/base/mem.h"
-#include "lib/port/crypto.h"
 #include "lib/net/holder.h"
 #include "lib/net/octets.h"
+#include "lib/port/crypto.h"
 
 #define PREFIX     "!console/"
 #define PREFIX_END "!console0"

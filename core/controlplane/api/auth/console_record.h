@@ -14,8 +14,8 @@
 #ifndef API_AUTH_CONSOLE_RECORD_H
 #define API_AUTH_CONSOLE_RECORD_H
 
-#include "lib/codec/json.h"
 #include "controlplane/store/store.h"
+#include "lib/codec/json.h"
 
 enum {
     CONSOLE_SESSION_HOURS = 8,

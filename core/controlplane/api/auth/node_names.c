@@ -6,11 +6,11 @@
 #include "controlplane/api/object.h"
 #include "controlplane/api/server.h"
 #include "controlplane/api/status.h"
-#include "lib/base/identities.h"
 #include "kube/machine_api/node_certificates.h"
 #include "kube/machine_api/node_configuration.h"
-#include "lib/codec/time.h"
 #include "kube/volume/storage.h"
+#include "lib/base/identities.h"
+#include "lib/codec/time.h"
 
 enum { SILENT_MS = 20000 }; /* a kubelet renews its Lease every 10 s */
 

@@ -27,7 +27,8 @@ int node_name_check_request(struct write *w, const char *common_name, bool may_a
 /* For a new Member, which would cut off a running worker of the same name. */
 int node_name_check_member(struct write *w);
 /* For a node's own Lease. With a Member's disk ID, a worker would pass for that node under a new
- * name, and get its volumes and its Member (controlplane/controllers/nodes/node_rename.c). This one responds with 403.
+ * name, and get its volumes and its Member (controlplane/controllers/nodes/node_rename.c). This one
+ * responds with 403.
  */
 int node_name_check_lease(struct write *w);
 

@@ -1,10 +1,10 @@
 /* See volume_secrets.h. */
 #include "controlplane/api/auth/volume_secrets.h"
 
+#include "kube/client/selector_index.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
-#include "kube/client/selector_index.h"
 
 #define PREFIX "/core/persistentvolumes/"
 

@@ -3,10 +3,10 @@
 
 #include <ctype.h>
 
-#include "lib/base/str_buffer.h"
 #include "kube/cel/duration_format.h"
 #include "kube/cel/lib/url.h"
 #include "kube/cel/regex/regex.h"
+#include "lib/base/str_buffer.h"
 #include "lib/codec/names.h"
 #include "lib/codec/time.h"
 

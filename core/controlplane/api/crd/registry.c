@@ -3,8 +3,8 @@
 #include "controlplane/api/local.h"
 #include "controlplane/api/next_turn.h"
 #include "controlplane/api/server.h"
-#include "lib/base/str_buffer.h"
 #include "kube/schema/gateway_api.h"
+#include "lib/base/str_buffer.h"
 
 enum {
     LOAD_STEP_BYTES = 1024 * 1024,

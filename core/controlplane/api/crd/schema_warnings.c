@@ -3,8 +3,8 @@
 
 #include "controlplane/api/crd/crd.h"
 #include "controlplane/api/crd/format.h"
-#include "lib/base/limits.h"
 #include "kube/cel/regex/regex.h"
+#include "lib/base/limits.h"
 
 struct warnings {
     struct write *w;

@@ -6,9 +6,9 @@
 #include "controlplane/api/crd/schema_cache.h"
 #include "controlplane/api/reply.h"
 #include "controlplane/api/status.h"
+#include "kube/schema/apply/managed.h"
 #include "lib/codec/json_index.h"
 #include "lib/codec/json_lazy.h"
-#include "kube/schema/apply/managed.h"
 
 /* Release 0.3.0 checked neither the part that a write ignores nor the metadata in a status. */
 static bool is_tolerated(const struct write *w, struct str field)

@@ -1,16 +1,17 @@
-/* The default namespaces, Services, ConfigMaps and classes. See controlplane/api/default_objects.h. */
+/* The default namespaces, Services, ConfigMaps and classes. See controlplane/api/default_objects.h.
+ */
 #include "controlplane/api/auth/signing/token_usage.h"
 #include "controlplane/api/default_objects.h"
 #include "controlplane/api/envtest.h"
 #include "controlplane/api/object.h"
 #include "controlplane/api/server.h"
-#include "lib/base/str_buffer.h"
+#include "controlplane/store/format.h"
 #include "kube/machine_api/cluster_switch.h"
-#include "lib/codec/time.h"
-#include "lib/ipc/disable.h"
 #include "kube/volume/deleted_volumes.h"
 #include "kube/volume/storage.h"
-#include "controlplane/store/format.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/time.h"
+#include "lib/ipc/disable.h"
 
 #define OBJECT(group_, resource_, ns_, name_, ...) \
     ((struct default_object){group_, resource_, ns_, .name = (name_), __VA_ARGS__})
@@ -99,7 +100,8 @@ static int update_slice(struct arena *a, struct json *stored, const struct json 
 
 /* ---- objects that are kept ---- */
 
-/* A kubeconfig without users, for nodes that join. controlplane/controllers/access/token_signer.c signs it. */
+/* A kubeconfig without users, for nodes that join. controlplane/controllers/access/token_signer.c
+ * signs it. */
 static void add_cluster_info(struct defaults *d)
 {
     struct arena *a = d->arena;

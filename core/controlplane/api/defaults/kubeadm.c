@@ -1,4 +1,5 @@
-/* The ConfigMaps that `kubeadm join` reads. Users may edit them. See controlplane/api/default_objects.h. */
+/* The ConfigMaps that `kubeadm join` reads. Users may edit them. See
+ * controlplane/api/default_objects.h. */
 #include "controlplane/api/default_objects.h"
 #include "controlplane/api/server.h"
 #include "lib/base/kubernetes.h"

@@ -41,8 +41,9 @@ static bool is_start(const struct write *w)
                        json_path(w->old, "metadata.annotations"));
 }
 
-/* When a disk takes a name, or returns to one. With these times, controlplane/controllers/nodes/node_rename.c can tell
- * a rename from a clone whatever the clocks say. */
+/* When a disk takes a name, or returns to one. With these times,
+ * controlplane/controllers/nodes/node_rename.c can tell a rename from a clone whatever the clocks
+ * say. */
 static void record_earlier_renewals(struct write *w)
 {
     struct renewals r = {.w = w, .text = ""};

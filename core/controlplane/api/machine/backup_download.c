@@ -12,8 +12,8 @@
 #include "controlplane/api/reply.h"
 #include "controlplane/api/server.h"
 #include "controlplane/api/status.h"
-#include "lib/base/log.h"
 #include "controlplane/store/backup/backup.h"
+#include "lib/base/log.h"
 
 enum { PIECE_BYTES = 64 * 1024, UNSENT_BYTES = 512 * 1024, HEADER_BYTES = 1024 };
 

@@ -1,12 +1,12 @@
 /*
- * POST backups/NAME/restore?step=STEP: a restore in place (controlplane/store/backup/in_place.h). NAME is that
- * of the Backup which keeps the replaced state; it must be Ready before the commit.
+ * POST backups/NAME/restore?step=STEP: a restore in place (controlplane/store/backup/in_place.h).
+ * NAME is that of the Backup which keeps the replaced state; it must be Ready before the commit.
  *
  *   begin&cluster=UID -> values, with a batch as the body -> plan -> commit&revision=N -> status
  *
  * All state is in the store, so each step may go to any member. A `begin` ends any other restore,
- * as do `abort` and ten minutes without a step (controlplane/backup/restoring.h). No admission webhook is
- * asked.
+ * as do `abort` and ten minutes without a step (controlplane/backup/restoring.h). No admission
+ * webhook is asked.
  */
 #include "controlplane/api/machine/backups.h"
 #include "controlplane/api/machine/machine.h"
@@ -14,8 +14,8 @@
 #include "controlplane/api/reply.h"
 #include "controlplane/api/server.h"
 #include "controlplane/api/status.h"
-#include "lib/base/log.h"
 #include "controlplane/store/backup/in_place.h"
+#include "lib/base/log.h"
 
 struct restore {
     struct in_place_merge merge;

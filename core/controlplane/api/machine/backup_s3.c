@@ -1,4 +1,5 @@
-/* Defaults and validation of a Backup's spec.s3. core/controlplane/backup/uploads.h does the uploads. */
+/* Defaults and validation of a Backup's spec.s3. core/controlplane/backup/uploads.h does the
+ * uploads. */
 #include <ctype.h>
 
 #include "controlplane/api/auth/auth.h"

@@ -1,13 +1,13 @@
 /* See backup_transfer.h. */
 #include "controlplane/api/machine/backup_transfer.h"
 
+#include "controlplane/store/disk/format.h"
+#include "controlplane/store/peers/peers.h"
 #include "lib/base/list.h"
 #include "lib/base/mem.h"
 #include "lib/base/str_buffer.h"
 #include "lib/port/crypto.h"
 #include "lib/port/disk.h"
-#include "controlplane/store/disk/format.h"
-#include "controlplane/store/peers/peers.h"
 
 enum type { READ, PIECE };
 enum {

@@ -1,9 +1,9 @@
 /* Validation of a Backup's spec.volumes. core/controlplane/backup/volumes.h acts on it. */
 #include "controlplane/api/machine/machine.h"
 #include "controlplane/api/server.h"
-#include "lib/codec/names.h"
-#include "kube/volume/volume_backup.h"
 #include "controlplane/store/format.h"
+#include "kube/volume/volume_backup.h"
+#include "lib/codec/names.h"
 #include "lib/net/http/http_url.h"
 
 static bool has_path(struct str endpoint)

@@ -1,4 +1,5 @@
-/* CertificateRevocations: defaults and validation. controlplane/api/auth/revocations.h enforces them. */
+/* CertificateRevocations: defaults and validation. controlplane/api/auth/revocations.h enforces
+ * them. */
 #include "controlplane/api/auth/revocations.h"
 #include "controlplane/api/client_certificate.h"
 #include "controlplane/api/machine/machine.h"

@@ -6,8 +6,8 @@
 #include "controlplane/api/machine/node_configuration.h"
 #include "controlplane/api/server.h"
 #include "controlplane/api/status.h"
-#include "lib/codec/condition.h"
 #include "kube/health/paths.h"
+#include "lib/codec/condition.h"
 
 /* ---- searching the store ---- */
 

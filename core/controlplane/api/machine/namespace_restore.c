@@ -5,10 +5,10 @@
 #include "controlplane/api/reply.h"
 #include "controlplane/api/server.h"
 #include "controlplane/api/status.h"
+#include "controlplane/store/backup/in_place.h"
+#include "kube/object_restore/run.h"
 #include "lib/codec/names.h"
 #include "lib/codec/time.h"
-#include "kube/object_restore/run.h"
-#include "controlplane/store/backup/in_place.h"
 
 enum {
     MAX_RESTORES = 2,

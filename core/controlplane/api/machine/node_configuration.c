@@ -5,8 +5,8 @@
 #include "controlplane/api/machine/firewall.h"
 #include "controlplane/api/machine/machine.h"
 #include "controlplane/api/server.h"
-#include "lib/codec/names.h"
 #include "controlplane/store/format.h"
+#include "lib/codec/names.h"
 
 enum { TRIAL_DEFAULT_S = 120, TRIAL_MIN_S = 10, TRIAL_MAX_S = 3600 };
 

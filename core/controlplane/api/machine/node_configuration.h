@@ -1,4 +1,5 @@
-/* NodeConfigurations in the API server. kube/machine_api/node_configuration.h describes the protocol. */
+/* NodeConfigurations in the API server. kube/machine_api/node_configuration.h describes the
+ * protocol. */
 #ifndef API_MACHINE_NODE_CONFIGURATION_H
 #define API_MACHINE_NODE_CONFIGURATION_H
 

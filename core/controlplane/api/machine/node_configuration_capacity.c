@@ -2,9 +2,9 @@
 #include "controlplane/api/machine/machine.h"
 #include "controlplane/api/machine/node_configuration.h"
 #include "controlplane/api/server.h"
+#include "kube/health/settings.h"
 #include "kube/machine_api/foreign_node.h"
 #include "lib/codec/json_lazy.h"
-#include "kube/health/settings.h"
 
 /* Merging layers is slow. After this many nodes, only one that has less of a resource than all
  * before it is compared. Each node checks again before it applies anything. */

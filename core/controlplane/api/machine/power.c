@@ -10,13 +10,13 @@
 #include "controlplane/api/reply.h"
 #include "controlplane/api/server.h"
 #include "controlplane/api/status.h"
+#include "kube/machine_api/machine_power.h"
+#include "kube/volume/data_disks.h"
+#include "kube/volume/storage.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/condition.h"
 #include "lib/port/crypto.h"
-#include "kube/machine_api/machine_power.h"
-#include "kube/volume/data_disks.h"
-#include "kube/volume/storage.h"
 
 enum { MESSAGE_MAX_BYTES = 900 };
 

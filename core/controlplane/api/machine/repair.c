@@ -1,7 +1,7 @@
 /*
- * The repair subresources of nodemachines (lib/port/repair.h). Each is authorized as `create`, so that
- * no read-only role has it, and is then passed to the node. Nothing is written to the store, and no
- * admission webhook is asked: its pod may be what needs the repair.
+ * The repair subresources of nodemachines (lib/port/repair.h). Each is authorized as `create`, so
+ * that no read-only role has it, and is then passed to the node. Nothing is written to the store,
+ * and no admission webhook is asked: its pod may be what needs the repair.
  */
 #include "lib/port/repair.h"
 
@@ -10,9 +10,9 @@
 #include "controlplane/api/object.h"
 #include "controlplane/api/status.h"
 #include "controlplane/api/verbs/connect.h"
-#include "lib/base/log.h"
 #include "kube/volume/storage.h"
 #include "kube/volume/volume_encryption.h"
+#include "lib/base/log.h"
 
 /* Counts the parameters that are meant for the action. */
 static size_t parameter_count(const struct url_query *query)

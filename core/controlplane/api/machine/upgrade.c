@@ -1,4 +1,5 @@
-/* Upgrades: defaults and validation. The controller is core/controlplane/controllers/upgrade. See machine.h. */
+/* Upgrades: defaults and validation. The controller is core/controlplane/controllers/upgrade. See
+ * machine.h. */
 #include "controlplane/api/machine/lock.h"
 #include "controlplane/api/machine/machine.h"
 

@@ -9,9 +9,9 @@
 #include "controlplane/api/reply.h"
 #include "controlplane/api/server.h"
 #include "controlplane/api/status.h"
+#include "controlplane/store/backup/backup.h"
 #include "kube/volume/storage.h"
 #include "kube/volume/volume_backup.h"
-#include "controlplane/store/backup/backup.h"
 
 struct lookup {
     struct api *api;

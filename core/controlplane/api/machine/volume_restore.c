@@ -1,9 +1,9 @@
 /* Validation of VolumeRestores. core/controlplane/backup/volumes.h acts on them. */
 #include "controlplane/api/machine/machine.h"
 #include "controlplane/api/server.h"
-#include "lib/codec/names.h"
-#include "kube/volume/volume_backup.h"
 #include "controlplane/store/format.h"
+#include "kube/volume/volume_backup.h"
+#include "lib/codec/names.h"
 
 enum { MAX_PATH_BYTES = 1024 };
 

@@ -3,8 +3,8 @@
 
 #include <stdlib.h>
 
-#include "lib/codec/condition.h"
 #include "kube/volume/storage.h"
+#include "lib/codec/condition.h"
 
 #define ANNOTATION "costs.keelson.dev/"
 

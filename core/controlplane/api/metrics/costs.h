@@ -15,8 +15,8 @@
 
 #include "controlplane/api/metrics/object_scan.h"
 #include "controlplane/api/metrics/usage.h"
-#include "lib/base/map.h"
 #include "kube/client/client.h"
+#include "lib/base/map.h"
 #include "lib/codec/selector.h"
 
 #define COST_GIB (1024.0 * 1024 * 1024)

@@ -7,10 +7,10 @@
 #include "controlplane/api/reply.h"
 #include "controlplane/api/server.h"
 #include "controlplane/api/status.h"
+#include "kube/schema/printers/printers.h"
 #include "lib/codec/json_format.h"
 #include "lib/codec/names.h"
 #include "lib/codec/time.h"
-#include "kube/schema/printers/printers.h"
 
 enum { ROWS_A_TURN = 128, HOURS_A_MONTH = 730 };
 

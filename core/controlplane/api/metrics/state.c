@@ -6,10 +6,10 @@
 
 #include "controlplane/api/metrics/handlers.h"
 #include "controlplane/api/status.h"
+#include "kube/quota/quota.h"
 #include "lib/base/map.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/time.h"
-#include "kube/quota/quota.h"
 
 enum { CREATED, LABELS, FIRST_ROW, PARAMETER_BYTES = 4096 };
 

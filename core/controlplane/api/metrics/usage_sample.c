@@ -5,8 +5,8 @@
 #include "controlplane/api/metrics/costs.h"
 #include "controlplane/api/server.h"
 #include "controlplane/api/usage/record.h"
-#include "lib/codec/condition.h"
 #include "kube/volume/storage.h"
+#include "lib/codec/condition.h"
 
 _Static_assert((int)COST_PARTS == (int)USAGE_COST_PARTS, "the parts are in the stored format");
 

@@ -3,8 +3,8 @@
 #include "controlplane/api/notify/notifiers.h"
 #include "controlplane/api/notify/receiver.h"
 #include "controlplane/api/server.h"
-#include "lib/codec/names.h"
 #include "controlplane/store/format.h"
+#include "lib/codec/names.h"
 
 enum { MAX_TEST_BYTES = 63 };
 

@@ -8,8 +8,8 @@
 #include "controlplane/api/notify/notifier.h"
 #include "controlplane/api/problems.h"
 #include "controlplane/api/server.h"
-#include "lib/base/log.h"
 #include "kube/health/report.h"
+#include "lib/base/log.h"
 
 #define KEYS     "/machine.keelson.dev/notifiers/"
 #define KEYS_END "/machine.keelson.dev/notifiers0"

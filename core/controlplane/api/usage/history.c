@@ -1,4 +1,5 @@
-/* See history.h. Each thread frees what it has allocated, because lib/base/mem.c counts by thread. */
+/* See history.h. Each thread frees what it has allocated, because lib/base/mem.c counts by thread.
+ */
 #include "controlplane/api/usage/history.h"
 
 #include <semaphore.h>

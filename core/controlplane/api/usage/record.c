@@ -3,9 +3,9 @@
 
 #include <stdlib.h>
 
+#include "controlplane/store/crc32c.h"
 #include "lib/codec/little_endian.h"
 #include "lib/codec/protowire.h"
-#include "controlplane/store/crc32c.h"
 
 #define MAGIC     "KUH1"
 #define VALUE_MAX 1e60 /* sums stay finite */

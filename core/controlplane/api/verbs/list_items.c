@@ -3,8 +3,8 @@
 
 #include "controlplane/api/reply.h"
 #include "controlplane/api/server.h"
-#include "lib/base/base64.h"
 #include "kube/schema/protobuf/protobuf.h"
+#include "lib/base/base64.h"
 
 enum { KEPT_BYTES = 32 * 1024 * 1024, KEPT_MS = 30 * 1000 };
 

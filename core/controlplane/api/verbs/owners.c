@@ -1,9 +1,9 @@
 /* See owners.h. */
 #include "controlplane/api/verbs/owners.h"
 
+#include "kube/schema/json_sort.h"
 #include "lib/codec/json_index.h"
 #include "lib/codec/json_lazy.h"
-#include "kube/schema/json_sort.h"
 
 static struct json *owners_of(const struct json *object)
 {

@@ -17,8 +17,8 @@
 #ifndef CTL_ATTACH_ATTACH_H
 #define CTL_ATTACH_ATTACH_H
 
-#include "kube/client/selector_index.h"
 #include "controlplane/controllers/ctl_int.h"
+#include "kube/client/selector_index.h"
 #include "kube/volume/attachment.h"
 #include "kube/volume/storage.h"
 

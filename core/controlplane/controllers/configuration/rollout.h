@@ -1,6 +1,6 @@
 /*
- * Rolls NodeConfigurations out, one node at a time. kube/machine_api/node_configuration.h has the protocol.
- * Each reconcile puts every node into one state, from the objects alone:
+ * Rolls NodeConfigurations out, one node at a time. kube/machine_api/node_configuration.h has the
+ * protocol. Each reconcile puts every node into one state, from the objects alone:
  *
  *   CURRENT --(its layers change)--> PENDING --(request)--> BUSY --(Confirmed)--> CURRENT
  *                                       ^                     | Refused, Reverted, or no response
@@ -18,9 +18,9 @@
 #ifndef CTL_CONFIGURATION_ROLLOUT_H
 #define CTL_CONFIGURATION_ROLLOUT_H
 
-#include "kube/machine_api/node_configuration.h"
 #include "controlplane/controllers/ctl_int.h"
 #include "controlplane/controllers/nodes/maintenance.h"
+#include "kube/machine_api/node_configuration.h"
 
 #define CONFIGURATION_FINALIZER "machine.keelson.dev/configuration"
 

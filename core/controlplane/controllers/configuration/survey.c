@@ -1,10 +1,10 @@
 /* Each node's state. See rollout.h. */
 #include <stdlib.h>
 
-#include "lib/base/limits.h"
-#include "kube/machine_api/foreign_node.h"
-#include "lib/codec/condition.h"
 #include "controlplane/controllers/configuration/rollout.h"
+#include "kube/machine_api/foreign_node.h"
+#include "lib/base/limits.h"
+#include "lib/codec/condition.h"
 #include "lib/port/crypto.h"
 
 #define RETRY_ANNOTATION "machine.keelson.dev/retry"

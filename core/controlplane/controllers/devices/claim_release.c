@@ -3,9 +3,9 @@
  * deallocates after the last one, deletes a claim that was generated for such a pod, and removes
  * the finalizer of a deleted or deallocated claim.
  */
-#include "lib/base/limits.h"
 #include "controlplane/controllers/ctl_int.h"
 #include "kube/dra/devices.h"
+#include "lib/base/limits.h"
 
 enum { DOUBT_S = 3 };
 

@@ -4,11 +4,11 @@
  * tolerates. A rule's status reports the pods left. Keys with a namespace are claims, the others
  * rules. Source: KEP-5055.
  */
+#include "controlplane/controllers/ctl_int.h"
+#include "kube/dra/devices.h"
 #include "lib/base/limits.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/taint.h"
-#include "controlplane/controllers/ctl_int.h"
-#include "kube/dra/devices.h"
 
 #define NEVER INT64_MAX
 

@@ -1,9 +1,9 @@
 /* Creates a ResourceClaim from each template that a pod references and records it in the pod's
  * status. Also reserves claims for pods that were bound without the scheduler. */
-#include "lib/base/limits.h"
-#include "lib/base/str_buffer.h"
 #include "controlplane/controllers/ctl_int.h"
 #include "kube/dra/devices.h"
+#include "lib/base/limits.h"
+#include "lib/base/str_buffer.h"
 
 #define COMPONENT        "resource_claim"
 #define ENTRY_ANNOTATION "resource.kubernetes.io/pod-claim-name"

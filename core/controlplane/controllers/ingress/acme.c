@@ -4,9 +4,9 @@
  * A short Retry-After is waited out. A long one ends the attempt, which frees its place for other
  * orders; the caller starts another at outcome.retry_at_s.
  */
-#include "lib/codec/json_format.h"
 #include "controlplane/controllers/ingress/acme_int.h"
 #include "controlplane/controllers/ingress/routing.h"
+#include "lib/codec/json_format.h"
 
 enum {
     ARENA_BYTES = 16 * 1024 * 1024,

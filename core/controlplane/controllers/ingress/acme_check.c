@@ -1,6 +1,6 @@
 /* Requests a certificate's renewal information (RFC 9773, section 4). See acme.h. */
-#include "lib/codec/time.h"
 #include "controlplane/controllers/ingress/acme_int.h"
+#include "lib/codec/time.h"
 
 static void got_window(struct acme *m, const struct json *response)
 {

@@ -3,8 +3,8 @@
 #ifndef CTL_INGRESS_ACME_INT_H
 #define CTL_INGRESS_ACME_INT_H
 
-#include "lib/base/backoff.h"
 #include "controlplane/controllers/ingress/acme.h"
+#include "lib/base/backoff.h"
 #include "lib/loop/activity.h"
 #include "lib/port/crypto.h"
 

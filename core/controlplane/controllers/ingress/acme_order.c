@@ -9,10 +9,10 @@
  * A resumed order enters at the step that its status calls for. If the CA no longer has it, or it
  * is invalid, a new one is placed. Otherwise an order is discarded only when the CA rejects it.
  */
-#include "lib/codec/json_format.h"
-#include "lib/codec/pem.h"
 #include "controlplane/controllers/ingress/acme_int.h"
 #include "controlplane/controllers/ingress/routing.h"
+#include "lib/codec/json_format.h"
+#include "lib/codec/pem.h"
 
 enum {
     SELF_CHECK_MS = 20 * 1000, /* then the CA may reach what we cannot */

@@ -5,10 +5,10 @@
  * an external IP of the Service if its requester may set those. That works wherever the network
  * delivers it to a node. No owner can have an address of a node, a pod or another Service.
  */
-#include "lib/base/str_buffer.h"
-#include "lib/codec/condition.h"
 #include "controlplane/controllers/ingress/dedicated.h"
 #include "kube/machine_api/address_pool.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/condition.h"
 
 #define BY_ADDRESS "routing-address"
 enum { NAME_PART = 32, DIGEST_PART = 10 };

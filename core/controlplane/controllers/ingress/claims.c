@@ -18,8 +18,8 @@
  * keeps it, whatever an older object is changed to. Of two that claim at once the younger
  * withdraws.
  */
-#include "lib/base/str_buffer.h"
 #include "controlplane/controllers/ingress/routing.h"
+#include "lib/base/str_buffer.h"
 
 enum { CLAIM_BYTES = 1024, GATHER_MS = 100 };
 

@@ -1,8 +1,8 @@
 /* Chooses the class of an Ingress that names none, in a cluster without a default class. Keelson's
  * class is not marked as the default for this: the API server would then write it into each new
  * Ingress, which a controller that is installed later could not take over. */
-#include "kube/machine_api/cluster_switch.h"
 #include "controlplane/controllers/ingress/routing.h"
+#include "kube/machine_api/cluster_switch.h"
 
 #define SET_CLASS "For Keelson to serve it, set spec.ingressClassName: " ROUTING_CLASS
 

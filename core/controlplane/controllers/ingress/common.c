@@ -2,11 +2,11 @@
  * certificates. */
 #include <ctype.h>
 
-#include "lib/base/limits.h"
-#include "kube/cel/regex/regex.h"
-#include "lib/codec/pem.h"
 #include "controlplane/controllers/ingress/dedicated.h"
 #include "controlplane/controllers/ingress/restriction.h"
+#include "kube/cel/regex/regex.h"
+#include "lib/base/limits.h"
+#include "lib/codec/pem.h"
 #include "lib/port/crypto.h"
 #include "lib/port/ingress_identity.h"
 

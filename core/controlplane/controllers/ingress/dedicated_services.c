@@ -1,10 +1,10 @@
 /* Writes the Services of dedicated addresses and their EndpointSlices, by server-side apply so that
  * a load balancer's own changes stay. See dedicated.h. The garbage collector removes them with
  * their owner. */
-#include "lib/codec/condition.h"
-#include "lib/codec/json_index.h"
 #include "controlplane/controllers/ingress/dedicated.h"
 #include "kube/machine_api/address_pool.h"
+#include "lib/codec/condition.h"
+#include "lib/codec/json_index.h"
 
 #define NODE_PORTS INGRESS_ANNOTATION "node-ports" /* of a class */
 #define DIGEST     INGRESS_ANNOTATION "applied"

@@ -1,7 +1,7 @@
 /* Reconciles Gateways. A Gateway's route set holds its ports and certificates. Source:
  * gateway-api.sigs.k8s.io, "API specification". */
-#include "lib/codec/condition.h"
 #include "controlplane/controllers/ingress/dedicated.h"
+#include "lib/codec/condition.h"
 
 enum { STATUS_ADDRESSES = 16, STATUS_CONDITIONS = 8 }; /* Gateway API's bounds */
 

@@ -1,7 +1,7 @@
 /* Indexes and results that last for one job, so that its work grows with the sum of what it reads,
  * and not with the product. */
-#include "lib/codec/json_index.h"
 #include "controlplane/controllers/ingress/routing.h"
+#include "lib/codec/json_index.h"
 
 struct json_index *job_index(struct job *j, const struct json *object)
 {

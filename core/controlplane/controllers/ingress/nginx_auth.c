@@ -3,9 +3,9 @@
 
 #include "controlplane/controllers/ingress/nginx_int.h"
 #include "controlplane/controllers/ingress/snippet.h"
+#include "lib/net/http/http_url.h"
 #include "lib/port/crypto.h"
 #include "lib/port/password.h"
-#include "lib/net/http/http_url.h"
 
 #define OWN_HOST "$host $http_host $best_http_host $server_name"
 /* Directives of auth-snippet that ask for what happens anyway, or only tune nginx. */

@@ -18,7 +18,8 @@ struct nginx_reader {
 enum nginx_variables {
     NGINX_NO_VARIABLES,
     NGINX_GROUPS,        /* $1 to $9 */
-    NGINX_URL_VARIABLES, /* those of kube/machine_api/route_variables.h, except headers and cookies */
+    NGINX_URL_VARIABLES, /* those of kube/machine_api/route_variables.h, except headers and cookies
+                          */
     NGINX_ALL_VARIABLES,
 };
 

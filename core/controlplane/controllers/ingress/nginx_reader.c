@@ -1,7 +1,7 @@
 /* Takes typed values from the annotations of an Ingress, and reports those that are not enforced.
  * See nginx_int.h. */
-#include "kube/machine_api/route_variables.h"
 #include "controlplane/controllers/ingress/nginx_int.h"
+#include "kube/machine_api/route_variables.h"
 
 struct str nginx_take(struct nginx_reader *r, const char *name)
 {

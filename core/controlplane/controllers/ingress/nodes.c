@@ -2,9 +2,9 @@
  * they may read the route sets, and a node cannot set that label on itself. */
 #include <stdlib.h>
 
+#include "controlplane/controllers/ingress/routing.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/condition.h"
-#include "controlplane/controllers/ingress/routing.h"
 #include "lib/release/version.h"
 
 #define LABEL     "node-role.kubernetes.io/ingress"

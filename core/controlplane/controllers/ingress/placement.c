@@ -1,8 +1,8 @@
 /* Decides who is served at a dedicated address, and at which private ports. See dedicated.h. A
  * Gateway's placement is recorded in a condition and changes only when the Gateway asks. */
-#include "lib/codec/condition.h"
 #include "controlplane/controllers/ingress/dedicated.h"
 #include "controlplane/controllers/ingress/restriction.h"
+#include "lib/codec/condition.h"
 #include "lib/port/crypto.h"
 
 #define SHARED_CONDITION INGRESS_ANNOTATION "SharedAddress"

@@ -1,8 +1,8 @@
 /* Writes the results of a reconcile job: the route set, the object's status, and one warning event
  * for all its problems. */
+#include "controlplane/controllers/ingress/routing.h"
 #include "lib/base/limits.h"
 #include "lib/base/str_buffer.h"
-#include "controlplane/controllers/ingress/routing.h"
 #include "lib/port/crypto.h"
 
 enum { NAME_DIGEST_BYTES = 16, MESSAGE_BYTES = 4096, TEXT_BYTES = 512 };

@@ -7,9 +7,9 @@
  */
 #include "controlplane/controllers/ingress/renewal.h"
 
+#include "controlplane/controllers/ingress/renewal_schedule.h"
 #include "lib/base/log.h"
 #include "lib/codec/time.h"
-#include "controlplane/controllers/ingress/renewal_schedule.h"
 #include "lib/port/cert_id.h"
 
 #define HOSTS    INGRESS_ANNOTATION "acme-hosts"

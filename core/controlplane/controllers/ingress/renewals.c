@@ -3,9 +3,9 @@
  * controller did not create is never replaced. CAs rate-limit orders, so one object at a time owns
  * a Secret; its claim (claims.c) keeps that across restarts.
  */
-#include "lib/codec/names.h"
 #include "controlplane/controllers/ingress/renewal.h"
 #include "controlplane/controllers/ingress/renewal_schedule.h"
+#include "lib/codec/names.h"
 
 enum { CLOCK_CHECK_S = 600 }; /* how soon a step of the clock is noticed */
 

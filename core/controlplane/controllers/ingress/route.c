@@ -1,7 +1,7 @@
 /* Attaches routes of all kinds to listeners and writes their status. Status
  * entries of other controllers are preserved. */
-#include "lib/codec/selector.h"
 #include "controlplane/controllers/ingress/dedicated.h"
+#include "lib/codec/selector.h"
 
 enum { STATUS_PARENTS = 32 }; /* Gateway API's bound */
 

@@ -2,10 +2,10 @@
  * like a work queue key; a list has no name, and a cache that has yet to sync has only its kind. */
 #include "controlplane/controllers/ingress/routing.h"
 
-#include "lib/base/limits.h"
-#include "lib/base/str_buffer.h"
 #include "controlplane/controllers/ingress/dedicated.h"
 #include "controlplane/controllers/objects/graph.h"
+#include "lib/base/limits.h"
+#include "lib/base/str_buffer.h"
 
 #define NETWORKING "networking.k8s.io"
 enum { ORDERS_AT_ONCE = 5 }; /* at ACME servers; one namespace gets four */

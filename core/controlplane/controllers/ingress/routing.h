@@ -1,7 +1,7 @@
 /*
  * The Ingress and Gateway API controller: compiles each object of one of our classes into a route
- * set (kube/machine_api/route_set.h) and a status. A job records what it reads, and runs again when that
- * changes. Caches start on first use, so a cluster without such objects has few.
+ * set (kube/machine_api/route_set.h) and a status. A job records what it reads, and runs again when
+ * that changes. Caches start on first use, so a cluster without such objects has few.
  *
  *   routing.c   caches and dependency tracking
  *   publish.c   writes sets, statuses and events; nodes.c: the nodes that serve them
@@ -20,11 +20,11 @@
 #ifndef CTL_INGRESS_ROUTING_H
 #define CTL_INGRESS_ROUTING_H
 
-#include "lib/base/share.h"
-#include "kube/machine_api/route_set.h"
-#include "lib/codec/json_shared.h"
 #include "controlplane/controllers/ctl_int.h"
+#include "kube/machine_api/route_set.h"
 #include "kube/schema/gateway_api.h"
+#include "lib/base/share.h"
+#include "lib/codec/json_shared.h"
 
 #define ROUTING_CONTROLLER  "keelson.dev/ingress"
 #define ROUTING_CLAIMS      INGRESS_ANNOTATION "claims"       /* of a set */

@@ -1,8 +1,8 @@
 /* Compiles one rule of a Gateway API route. Unsupported features are never skipped: requests that
  * match such a rule get status 500. */
+#include "controlplane/controllers/ingress/routing.h"
 #include "lib/codec/json_lazy.h"
 #include "lib/codec/time.h"
-#include "controlplane/controllers/ingress/routing.h"
 
 enum { HTTP_SILENCE_MS = 300 * 1000, STREAM_SILENCE_MS = 3600 * 1000 };
 

@@ -1,7 +1,7 @@
-/* Writes a route set as text: packed (kube/machine_api/route_set.h) if that saves much and all nodes can read
- * it, and otherwise in full. */
-#include "lib/base/limits.h"
+/* Writes a route set as text: packed (kube/machine_api/route_set.h) if that saves much and all
+ * nodes can read it, and otherwise in full. */
 #include "controlplane/controllers/ingress/routing.h"
+#include "lib/base/limits.h"
 
 enum { PACKED_FROM_BYTES = 4096 };
 

@@ -1,5 +1,5 @@
-/* The state for kube/maintenance/maintenance.h, from the controllers' caches. They can be stale: the API
- * server then refuses the write that would take the lock, with a conflict. */
+/* The state for kube/maintenance/maintenance.h, from the controllers' caches. They can be stale:
+ * the API server then refuses the write that would take the lock, with a conflict. */
 #ifndef CTL_NODES_MAINTENANCE_H
 #define CTL_NODES_MAINTENANCE_H
 

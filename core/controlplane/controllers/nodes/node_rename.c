@@ -4,7 +4,8 @@
  *
  *   1. PersistentVolumes that name the old Node are changed to name the new one.
  *   2. Its Member, if any, is replaced by one of the new name. The replica stays the same.
- *      A worker gets none, since that would void its certificate (controlplane/api/auth/node_names.h).
+ *      A worker gets none, since that would void its certificate
+ * (controlplane/api/auth/node_names.h).
  *   3. The old Node is deleted, so that its pods are replaced.
  *
  * An old Node that was still renewing its Lease after the new one had registered is another machine
@@ -16,13 +17,13 @@
  *
  * A key is such a digest.
  */
+#include "controlplane/controllers/ctl_int.h"
+#include "kube/machine_api/node_certificates.h"
+#include "kube/volume/storage.h"
 #include "lib/base/limits.h"
 #include "lib/base/str_buffer.h"
-#include "kube/machine_api/node_certificates.h"
 #include "lib/codec/condition.h"
-#include "controlplane/controllers/ctl_int.h"
 #include "lib/port/crypto.h"
-#include "kube/volume/storage.h"
 
 #define MEMBERS    "/apis/machine.keelson.dev/v1alpha1/members"
 #define ANNOTATION "machine.keelson.dev/node-disk"

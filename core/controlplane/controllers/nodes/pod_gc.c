@@ -5,9 +5,9 @@
  *
  * Keys: "/NODE" enqueues its pods, "NAMESPACE/POD" is a terminating pod, and the two below.
  */
-#include "lib/base/limits.h"
 #include "controlplane/controllers/ctl_int.h"
 #include "kube/volume/attachment.h"
+#include "lib/base/limits.h"
 
 #define KEY_TERMINATED "terminated"
 #define KEY_ORPHAN     "!" /* before "NAMESPACE/POD": its node's quarantine is over */

@@ -3,9 +3,9 @@
  * so that a Job's podFailurePolicy does not take a later failure for a disruption. The kubelet's
  * own condition stays, because it ends a pod without deleting it. Source: KEP-3329.
  */
+#include "controlplane/controllers/ctl_int.h"
 #include "lib/base/limits.h"
 #include "lib/codec/condition.h"
-#include "controlplane/controllers/ctl_int.h"
 
 #define CONDITION "DisruptionTarget"
 

@@ -4,11 +4,11 @@
  * one pod, so that a pod that cannot be deleted holds up no other. Source: kubernetes.io, "Taints
  * and Tolerations"; upstream's pkg/controller/tainteviction.
  */
+#include "controlplane/controllers/ctl_int.h"
 #include "lib/base/limits.h"
 #include "lib/codec/condition.h"
 #include "lib/codec/json_list_index.h"
 #include "lib/codec/taint.h"
-#include "controlplane/controllers/ctl_int.h"
 
 #define COMPONENT   "taint-eviction-controller"
 #define NOT_READY   "node.kubernetes.io/not-ready"

@@ -3,11 +3,11 @@
  * The result is kept for as long as the owner has dependents, so that they are still collected
  * after its CRD has gone. See garbage.h.
  */
+#include "controlplane/controllers/objects/garbage.h"
+#include "kube/client/not_found.h"
 #include "lib/base/backoff.h"
 #include "lib/base/limits.h"
-#include "kube/client/not_found.h"
 #include "lib/codec/names.h"
-#include "controlplane/controllers/objects/garbage.h"
 
 #define METADATA "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1,application/json"
 

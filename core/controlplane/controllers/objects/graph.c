@@ -1,7 +1,7 @@
 /* The set of resources, their caches, and the built-in resources. See graph.h. */
-#include "lib/base/limits.h"
 #include "controlplane/controllers/objects/graph_int.h"
 #include "kube/quota/quota.h"
+#include "lib/base/limits.h"
 #include "lib/net/url.h"
 
 #define COMPONENT "garbage-collector+namespace+resource-quota"

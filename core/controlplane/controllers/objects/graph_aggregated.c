@@ -3,12 +3,12 @@
  * serves when it becomes available, and then every 30 seconds, because discovery cannot be watched.
  * Its resources stay in the graph while it is unavailable. See graph.h.
  */
+#include "controlplane/controllers/objects/graph_int.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/condition.h"
 #include "lib/codec/names.h"
-#include "controlplane/controllers/objects/graph_int.h"
 
 enum { REFRESH_MS = 30 * 1000, RETRY_MS = 2000, FAILURE_BYTES = 512 };
 

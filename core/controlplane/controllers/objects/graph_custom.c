@@ -1,9 +1,9 @@
 /* Keeps the graph's custom resources in step with the CRDs. See graph.h. */
+#include "controlplane/controllers/objects/graph_int.h"
+#include "kube/schema/gateway_api.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/codec/condition.h"
-#include "controlplane/controllers/objects/graph_int.h"
-#include "kube/schema/gateway_api.h"
 
 const struct json *graph_served_version(const struct json *definition)
 {

@@ -10,9 +10,9 @@
  */
 #include <stdlib.h>
 
-#include "lib/base/limits.h"
 #include "controlplane/controllers/objects/garbage.h"
 #include "controlplane/controllers/objects/remote_objects.h"
+#include "lib/base/limits.h"
 
 #define FINALIZER "kubernetes"
 

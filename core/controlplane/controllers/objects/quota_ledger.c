@@ -1,8 +1,8 @@
 /* See quota_ledger.h. */
 #include "controlplane/controllers/objects/quota_ledger.h"
 
-#include "lib/base/limits.h"
 #include "kube/quota/extended_claim.h"
+#include "lib/base/limits.h"
 
 struct sum {
     struct arena arena; /* when it has failed the sum is wrong */

@@ -9,9 +9,9 @@
 #ifndef CTL_OBJECTS_QUOTA_LEDGER_H
 #define CTL_OBJECTS_QUOTA_LEDGER_H
 
-#include "lib/base/map.h"
 #include "kube/client/cache.h"
 #include "kube/quota/quota.h"
+#include "lib/base/map.h"
 
 enum { QUOTA_RESYNC_S = 5 * 60 };
 

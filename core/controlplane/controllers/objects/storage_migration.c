@@ -9,11 +9,11 @@
  * Progress is kept in memory: another leader, or a change of the definition, begins again.
  * Source: KEP-4192.
  */
+#include "controlplane/controllers/scaling/target.h"
+#include "kube/schema/schema.h"
 #include "lib/base/assert.h"
 #include "lib/base/limits.h"
 #include "lib/codec/condition.h"
-#include "controlplane/controllers/scaling/target.h"
-#include "kube/schema/schema.h"
 
 #define MERGE "application/merge-patch+json"
 

@@ -1,7 +1,7 @@
 /* The pods that an autoscaler's target selects, and whether another autoscaler has them too. */
+#include "controlplane/controllers/scaling/hpa.h"
 #include "lib/base/limits.h"
 #include "lib/codec/condition.h"
-#include "controlplane/controllers/scaling/hpa.h"
 
 struct selection {
     struct hpa_look *look;

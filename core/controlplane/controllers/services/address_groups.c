@@ -1,15 +1,16 @@
 /*
  * Maintains an AddressGroup for each selector and named port that NetworkPolicies use
- * (kube/machine_api/address_group.h). Keys are "namespace/name" of groups. Pods are scanned once, when a
- * group is created; after that only a changed pod is matched against the groups that may select it.
+ * (kube/machine_api/address_group.h). Keys are "namespace/name" of groups. Pods are scanned once,
+ * when a group is created; after that only a changed pod is matched against the groups that may
+ * select it.
  */
 #include <stdlib.h>
 
-#include "lib/base/limits.h"
-#include "kube/machine_api/address_group.h"
-#include "kube/client/selector_index.h"
-#include "lib/codec/json_index.h"
 #include "controlplane/controllers/ctl_int.h"
+#include "kube/client/selector_index.h"
+#include "kube/machine_api/address_group.h"
+#include "lib/base/limits.h"
+#include "lib/codec/json_index.h"
 
 #define GROUP "machine.keelson.dev"
 enum { GATHER_MS = 20 };

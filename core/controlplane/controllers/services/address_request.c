@@ -3,8 +3,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "lib/base/str_buffer.h"
 #include "controlplane/controllers/services/load_balancer_int.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/rules.h"
 
 #define POOL_ANNOTATION "machine.keelson.dev/address-pool"

@@ -1,15 +1,15 @@
 /*
- * Keeps the EndpointSlices of the built-in Service kube-dns (kube/machine_api/dns_endpoints.h). A Node's name
- * selects one of 16 slices, and a key is the name of a slice.
+ * Keeps the EndpointSlices of the built-in Service kube-dns (kube/machine_api/dns_endpoints.h). A
+ * Node's name selects one of 16 slices, and a key is the name of a slice.
  */
 #include "kube/machine_api/dns_endpoints.h"
 
 #include <stdlib.h>
 
+#include "controlplane/controllers/services/slices.h"
 #include "lib/base/limits.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/condition.h"
-#include "controlplane/controllers/services/slices.h"
 #include "lib/port/dns_socket.h"
 
 #define NAMESPACE "kube-system"

@@ -1,11 +1,11 @@
 /* Decides who provides the addresses of a LoadBalancer Service: an AddressPool, the nodes, or
  * another controller. See load_balancer_int.h. */
 
+#include "controlplane/controllers/services/load_balancer_int.h"
+#include "kube/machine_api/route_set.h"
 #include "lib/base/limits.h"
 #include "lib/base/str_buffer.h"
-#include "kube/machine_api/route_set.h"
 #include "lib/codec/condition.h"
-#include "controlplane/controllers/services/load_balancer_int.h"
 
 enum { KEY_BYTES = 512 };
 

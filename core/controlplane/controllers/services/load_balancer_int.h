@@ -5,16 +5,17 @@
  *   address_request.c   what a Service requests, in Keelson's terms and in MetalLB's
  *   pinned_address.c    what it requests in Cilium's and kube-vip's
  *   pool_addresses.c    addresses from AddressPools; pool_shares.c: how many a namespace gets
- *   node_addresses.c    the nodes' addresses (kube/machine_api/node_balancer.h); node_ports.c: their ports
+ *   node_addresses.c    the nodes' addresses (kube/machine_api/node_balancer.h); node_ports.c:
+ * their ports
  *
  * Allocation failures are recorded in the job's arena.
  */
 #ifndef CTL_SERVICES_LOAD_BALANCER_INT_H
 #define CTL_SERVICES_LOAD_BALANCER_INT_H
 
-#include "kube/machine_api/node_balancer.h"
 #include "controlplane/controllers/ctl_int.h"
 #include "kube/machine_api/address_pool.h"
+#include "kube/machine_api/node_balancer.h"
 
 #define LB_COMPONENT "load-balancer-controller"
 /* The index has a Service under each address in its status, and under these. */

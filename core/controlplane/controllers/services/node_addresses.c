@@ -1,12 +1,12 @@
 /* Gives a Service that no pool provides for the addresses of the nodes, unless another controller
  * may provide for it. See kube/machine_api/node_balancer.h. */
 
-#include "lib/base/limits.h"
-#include "lib/base/str_buffer.h"
+#include "controlplane/controllers/services/load_balancer_int.h"
 #include "kube/machine_api/cloud_provider.h"
 #include "kube/machine_api/cluster_switch.h"
+#include "lib/base/limits.h"
+#include "lib/base/str_buffer.h"
 #include "lib/codec/condition.h"
-#include "controlplane/controllers/services/load_balancer_int.h"
 
 /* The index has a Node under ADDRESS, and while it can serve, under the others. */
 #define ADDRESS    "address/" /* + each of its addresses */

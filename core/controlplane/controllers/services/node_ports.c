@@ -1,8 +1,8 @@
 /* Reserves ports of the nodes' addresses for LoadBalancer Services. The first to request a port
  * keeps it, also while it has no address. What else listens on a node, only that node knows. */
+#include "controlplane/controllers/services/load_balancer_int.h"
 #include "lib/base/limits.h"
 #include "lib/codec/json_index.h"
-#include "controlplane/controllers/services/load_balancer_int.h"
 
 enum { PORTS_MAX = 2048 /* their list fits into a condition's message */, EXPLAINED_MAX = 8 };
 

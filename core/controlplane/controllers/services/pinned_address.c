@@ -6,8 +6,8 @@
  * that already has other addresses keeps them, with a warning. The condition records which case it
  * is.
  */
-#include "lib/codec/condition.h"
 #include "controlplane/controllers/services/load_balancer_int.h"
+#include "lib/codec/condition.h"
 
 #define PINNED_CONDITION "machine.keelson.dev/AddressPinned"
 

@@ -1,7 +1,7 @@
 /* Assigns a Service an address for each IP family from an AddressPool. */
+#include "controlplane/controllers/services/load_balancer_int.h"
 #include "lib/base/limits.h"
 #include "lib/codec/condition.h"
-#include "controlplane/controllers/services/load_balancer_int.h"
 
 /* The condition's reasons. A release that ignored MetalLB's annotations wrote the former ones. */
 #define ASSIGNED          "PoolAddressAssigned"

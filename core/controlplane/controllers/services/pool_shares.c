@@ -1,6 +1,6 @@
 /* Divides each IP family of an AddressPool among namespaces, by the rule of lib/base/share.h. */
-#include "lib/base/share.h"
 #include "controlplane/controllers/services/load_balancer_int.h"
+#include "lib/base/share.h"
 
 struct search {
     const char *namespace;

@@ -1,10 +1,10 @@
 /* See port_sets.h. */
 #include "controlplane/controllers/services/port_sets.h"
 
+#include "controlplane/controllers/ctl_int.h"
+#include "kube/machine_api/named_ports.h"
 #include "lib/base/limits.h"
 #include "lib/base/mem.h"
-#include "kube/machine_api/named_ports.h"
-#include "controlplane/controllers/ctl_int.h"
 
 static int64_t target_port(const struct json *port, const struct named_ports *pod)
 {

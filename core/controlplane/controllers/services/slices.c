@@ -1,9 +1,9 @@
 /* See slices.h. */
 #include "controlplane/controllers/services/slices.h"
 
+#include "controlplane/controllers/services/trigger_time.h"
 #include "lib/base/limits.h"
 #include "lib/base/str_buffer.h"
-#include "controlplane/controllers/services/trigger_time.h"
 
 #define LABEL_SERVICE  "kubernetes.io/service-name"
 #define LABEL_HEADLESS "service.kubernetes.io/headless"

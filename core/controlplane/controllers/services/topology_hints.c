@@ -1,9 +1,9 @@
 /* See topology_hints.h. */
 #include "controlplane/controllers/services/topology_hints.h"
 
+#include "controlplane/controllers/ctl_int.h"
 #include "lib/codec/condition.h"
 #include "lib/codec/quantity.h"
-#include "controlplane/controllers/ctl_int.h"
 
 enum { LOAD_MAX_PERCENT = 120, CPU_MAX_MILLI = 100 * 1000 * 1000 /* products stay in range */ };
 

@@ -1,7 +1,7 @@
 /* Records a node's state before a change. See trial.h. */
-#include "lib/base/limits.h"
 #include "controlplane/controllers/trial/node_workloads.h"
 #include "kube/health/node.h"
+#include "lib/base/limits.h"
 #include "lib/release/version.h"
 
 #define API "/apis/machine.keelson.dev/v1alpha1/"

@@ -1,10 +1,10 @@
 /* See node_workloads.h. */
 #include "controlplane/controllers/trial/node_workloads.h"
 
+#include "controlplane/controllers/objects/graph.h"
 #include "lib/base/limits.h"
 #include "lib/codec/taint.h"
 #include "lib/codec/time.h"
-#include "controlplane/controllers/objects/graph.h"
 
 enum { OWNERS_MAX = 8 }; /* references can form a cycle */
 

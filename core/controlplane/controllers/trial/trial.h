@@ -2,8 +2,8 @@
 #ifndef CTL_TRIAL_TRIAL_H
 #define CTL_TRIAL_TRIAL_H
 
-#include "kube/machine_api/trial.h"
 #include "controlplane/controllers/ctl_int.h"
+#include "kube/machine_api/trial.h"
 
 /* The controller that writes verdicts, and removes the annotations after a trial. */
 ctl_start_fn trial_start;

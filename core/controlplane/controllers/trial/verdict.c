@@ -3,9 +3,9 @@
  * holds only how long each workload has been ready, so a new leader observes them again. See
  * trial.h.
  */
-#include "lib/codec/time.h"
 #include "controlplane/controllers/trial/node_workloads.h"
 #include "controlplane/controllers/upgrade/upgrade.h"
+#include "lib/codec/time.h"
 
 #define MACHINES_PATH "/apis/machine.keelson.dev/v1alpha1/nodemachines"
 #define REMEDY                                                                   \

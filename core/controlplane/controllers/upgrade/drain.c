@@ -7,10 +7,10 @@
  *  - those that arrive despite the cordon, which would only come back again.
  * budgets.h counts them together. See upgrade_int.h.
  */
+#include "controlplane/controllers/upgrade/budgets.h"
 #include "lib/base/limits.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/json_format.h"
-#include "controlplane/controllers/upgrade/budgets.h"
 
 enum {
     RETRY_MS = 2000,

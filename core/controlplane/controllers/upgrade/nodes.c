@@ -1,12 +1,12 @@
 /* Collects what the caches say about each node. See upgrade_int.h. */
 #include <stdlib.h>
 
+#include "controlplane/controllers/upgrade/upgrade_int.h"
+#include "kube/machine_api/foreign_node.h"
+#include "kube/machine_api/machine_power.h"
+#include "kube/machine_api/trial.h"
 #include "lib/base/limits.h"
 #include "lib/base/version.h"
-#include "kube/machine_api/foreign_node.h"
-#include "kube/machine_api/trial.h"
-#include "controlplane/controllers/upgrade/upgrade_int.h"
-#include "kube/machine_api/machine_power.h"
 
 /* The time that a node has to create its NodeMachine after it has become Ready. */
 enum { REGISTRATION_S = 30 };

@@ -2,8 +2,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "lib/base/str_buffer.h"
 #include "controlplane/controllers/upgrade/upgrade_int.h"
+#include "lib/base/str_buffer.h"
 
 /* The limits keep the object small, and the events few, with thousands of nodes. */
 enum { MESSAGE_BYTES = 768, NODE_MESSAGES_MAX = 200, EVENTS_MAX = 20 };

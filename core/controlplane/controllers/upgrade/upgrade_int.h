@@ -78,7 +78,8 @@ struct upgrade_node {
     const char *own_request; /* the last request that this controller made */
     const char *machine_revision, *version, *spec_request;
     const char *release_request, *release_phase, *release_message;
-    const char *baseline_time; /* of the baseline for this Upgrade's trial (kube/machine_api/trial.h) */
+    const char
+        *baseline_time; /* of the baseline for this Upgrade's trial (kube/machine_api/trial.h) */
     bool has_baseline, awaits_workloads;
     /* From the Upgrade's status, and what becomes of it. */
     enum upgrade_phase recorded, phase;

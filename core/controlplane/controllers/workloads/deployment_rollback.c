@@ -2,8 +2,8 @@
  * Rollback on request of an annotation, which stands for spec.rollbackTo of the removed beta APIs.
  * Its value is a revision; 0 means the one before the newest.
  */
-#include "lib/codec/json_index.h"
 #include "controlplane/controllers/workloads/deployment.h"
+#include "lib/codec/json_index.h"
 
 /* The set with the highest revision below a limit, or NULL. */
 static const struct ctl_item *newest_below(const struct rollout *r, int64_t limit)

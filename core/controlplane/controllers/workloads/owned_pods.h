@@ -6,8 +6,8 @@
 #ifndef CTL_WORKLOADS_OWNED_PODS_H
 #define CTL_WORKLOADS_OWNED_PODS_H
 
-#include "kube/client/ordered.h"
 #include "controlplane/controllers/workloads/pods.h"
+#include "kube/client/ordered.h"
 
 enum { OWNED_POD_FACTS = 12 };
 

@@ -1,7 +1,7 @@
 /* See ca_controller.h. */
-#include "lib/base/log.h"
 #include "controlplane/keys/rotation/ca_controller_int.h"
 #include "controlplane/store/format.h"
+#include "lib/base/log.h"
 
 #define KEY "ca"
 

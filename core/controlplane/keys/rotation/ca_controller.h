@@ -16,8 +16,8 @@
 #ifndef KEYS_ROTATION_CA_CONTROLLER_H
 #define KEYS_ROTATION_CA_CONTROLLER_H
 
-#include "kube/client/cache.h"
 #include "controlplane/keys/rotation/ca_member.h"
+#include "kube/client/cache.h"
 
 struct ca_controller;
 

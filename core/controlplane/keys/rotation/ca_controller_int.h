@@ -2,9 +2,9 @@
 #ifndef KEYS_ROTATION_CA_CONTROLLER_INT_H
 #define KEYS_ROTATION_CA_CONTROLLER_INT_H
 
+#include "controlplane/keys/rotation/ca_controller.h"
 #include "kube/client/controller.h"
 #include "kube/machine_api/node_certificates.h"
-#include "controlplane/keys/rotation/ca_controller.h"
 
 #define CA_COMPONENT "ca-rotation-controller"
 #define CA_ROTATIONS "/apis/machine.keelson.dev/v1alpha1/keyrotations"

@@ -1,10 +1,10 @@
 /* Warning events for CAs and for workers' certificates that are about to expire. */
 #include <stdlib.h>
 
+#include "controlplane/keys/rotation/ca_controller_int.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/codec/time.h"
-#include "controlplane/keys/rotation/ca_controller_int.h"
 
 enum { REPEAT_S = 30 * 60 /* events last an hour */, PREVIOUS_WARNING_S = 90 * 24 * 3600 };
 

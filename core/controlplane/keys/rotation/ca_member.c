@@ -4,9 +4,9 @@
 
 #include <stdio.h>
 
+#include "kube/machine_api/node_certificates.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
-#include "kube/machine_api/node_certificates.h"
 #include "lib/codec/json_format.h"
 
 #define SET_KEY "!ca/set"

@@ -14,10 +14,10 @@
 #ifndef KEYS_ROTATION_CA_MEMBER_H
 #define KEYS_ROTATION_CA_MEMBER_H
 
-#include "lib/codec/json.h"
 #include "controlplane/keys/ca_set.h"
 #include "controlplane/keys/keys_client.h"
 #include "controlplane/store/store.h"
+#include "lib/codec/json.h"
 
 #define CA_REPORTS     "!ca/members/"
 #define CA_REPORTS_END "!ca/members0"

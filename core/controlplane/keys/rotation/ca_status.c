@@ -1,6 +1,6 @@
 /* The CA's part of a KeyRotation's status, and its events. */
-#include "lib/codec/condition.h"
 #include "controlplane/keys/rotation/ca_controller_int.h"
+#include "lib/codec/condition.h"
 
 #define CONDITION "CARotated"
 

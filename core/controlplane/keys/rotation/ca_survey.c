@@ -1,9 +1,9 @@
 /* Finds out who has followed the stored set of CAs, and who still depends on a previous CA. */
+#include "controlplane/keys/rotation/ca_controller_int.h"
 #include "lib/base/limits.h"
 #include "lib/base/map.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/condition.h"
-#include "controlplane/keys/rotation/ca_controller_int.h"
 
 /* With an external etcd, a member that takes longer than this is taken to be off. */
 enum { RESPONSE_MS = 30 * 1000 };

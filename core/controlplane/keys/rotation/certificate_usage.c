@@ -3,13 +3,13 @@
 
 #include <stdio.h>
 
-#include "lib/base/map.h"
-#include "lib/base/str_buffer.h"
+#include "controlplane/keys/ca_set.h"
 #include "kube/client/controller.h"
 #include "kube/health/expiry.h"
 #include "kube/machine_api/node_certificates.h"
+#include "lib/base/map.h"
+#include "lib/base/str_buffer.h"
 #include "lib/codec/time.h"
-#include "controlplane/keys/ca_set.h"
 
 enum {
     KEEP_MS = 24 * 3600 * 1000,

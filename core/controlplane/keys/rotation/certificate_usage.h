@@ -6,8 +6,8 @@
 #ifndef KEYS_ROTATION_CERTIFICATE_USAGE_H
 #define KEYS_ROTATION_CERTIFICATE_USAGE_H
 
-#include "lib/base/metrics.h"
 #include "kube/client/client.h"
+#include "lib/base/metrics.h"
 #include "lib/codec/json.h"
 #include "lib/net/revocation_list.h"
 

@@ -1,9 +1,9 @@
 /* See keys_server.h. This file holds the links and dispatches their requests. */
 #include "controlplane/keys/server/keys_server_int.h"
 
-#include "lib/base/log.h"
 #include "controlplane/keys/clock_floor.h"
 #include "controlplane/keys/secret_buf.h"
+#include "lib/base/log.h"
 #include "lib/port/fd.h"
 #include "lib/port/file.h"
 #include "lib/port/secret_file.h"

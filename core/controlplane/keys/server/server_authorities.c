@@ -2,10 +2,10 @@
  */
 #include "controlplane/keys/server/keys_server_int.h"
 
-#include "lib/base/log.h"
 #include "controlplane/keys/ca_set.h"
 #include "controlplane/keys/hand_over.h"
 #include "controlplane/keys/secret_buf.h"
+#include "lib/base/log.h"
 #include "lib/ipc/role_exit.h"
 #include "lib/port/fd.h"
 #include "lib/port/file.h"

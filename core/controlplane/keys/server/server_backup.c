@@ -1,8 +1,8 @@
 /* Provides the encryption keys of backups. */
 #include "controlplane/keys/server/keys_server_int.h"
 
-#include "lib/base/log.h"
 #include "controlplane/keys/backup_key.h"
+#include "lib/base/log.h"
 
 enum { DERIVE_POLL_MS = 20 };
 

@@ -5,11 +5,11 @@
  */
 #include "controlplane/keys/server/keys_server_int.h"
 
-#include "lib/base/log.h"
 #include "controlplane/keys/ca_set.h"
 #include "controlplane/keys/hand_over.h"
 #include "controlplane/keys/proxy_ca.h"
 #include "controlplane/keys/secret_buf.h"
+#include "lib/base/log.h"
 #include "lib/port/file.h"
 #include "lib/port/secret_file.h"
 

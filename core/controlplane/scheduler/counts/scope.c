@@ -1,9 +1,9 @@
 /* See scope.h. */
 #include "controlplane/scheduler/counts/scope.h"
 
+#include "controlplane/scheduler/plugins/plugins.h"
 #include "lib/base/limits.h"
 #include "lib/codec/json_index.h"
-#include "controlplane/scheduler/plugins/plugins.h"
 
 enum { UNUSED_KEPT = 16 };
 

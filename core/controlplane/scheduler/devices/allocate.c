@@ -2,8 +2,8 @@
  * aborts it. See allocate.h. */
 #include "controlplane/scheduler/devices/allocate.h"
 
-#include "lib/base/limits.h"
 #include "kube/cel/device.h"
+#include "lib/base/limits.h"
 #include "lib/codec/quantity.h"
 
 enum { STEPS = 200000 }; /* devices and counters compared on one node */

@@ -1,9 +1,9 @@
 /* See binding_conditions.h. */
 #include "controlplane/scheduler/devices/binding_conditions.h"
 
+#include "controlplane/scheduler/devices/inventory.h"
 #include "lib/codec/condition.h"
 #include "lib/codec/time.h"
-#include "controlplane/scheduler/devices/inventory.h"
 
 enum { DEFAULT_TIMEOUT_MS = 10 * 60 * 1000 };
 

@@ -1,9 +1,9 @@
 /* See extended_claim.h. */
 #include "controlplane/scheduler/devices/extended_claim.h"
 
-#include "lib/codec/quantity.h"
 #include "kube/dra/devices.h"
 #include "kube/quota/extended_claim.h"
+#include "lib/codec/quantity.h"
 
 struct container_request {
     const struct json *container;

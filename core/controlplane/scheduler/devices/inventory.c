@@ -3,14 +3,14 @@
 
 #include <stdio.h>
 
+#include "controlplane/scheduler/devices/counters.h"
+#include "controlplane/scheduler/devices/reservation.h"
+#include "controlplane/scheduler/plugins/plugins.h"
+#include "kube/quota/quota.h"
 #include "lib/base/limits.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/node_selector.h"
 #include "lib/codec/taint.h"
-#include "kube/quota/quota.h"
-#include "controlplane/scheduler/devices/counters.h"
-#include "controlplane/scheduler/devices/reservation.h"
-#include "controlplane/scheduler/plugins/plugins.h"
 
 #define MANY_NODES "*"
 

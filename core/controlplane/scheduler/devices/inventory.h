@@ -3,9 +3,9 @@
 #ifndef SCHED_DEVICES_INVENTORY_H
 #define SCHED_DEVICES_INVENTORY_H
 
+#include "controlplane/scheduler/plugin.h"
 #include "kube/cel/cel.h"
 #include "kube/dra/devices.h"
-#include "controlplane/scheduler/plugin.h"
 
 struct inventory {
     unsigned refs;

@@ -1,8 +1,8 @@
 /* Parses a ResourceClaim's device requests, and builds its allocation result. See allocate.h. */
+#include "controlplane/scheduler/devices/allocate.h"
 #include "kube/cel/device.h"
 #include "lib/codec/time.h"
 #include "lib/port/crypto.h"
-#include "controlplane/scheduler/devices/allocate.h"
 
 int device_option_read(const struct inventory *v, struct arena *a, const char *name,
                        struct device_request_option *o, struct err *err)

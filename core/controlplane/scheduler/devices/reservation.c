@@ -1,10 +1,10 @@
 /* See reservation.h. */
 #include "controlplane/scheduler/devices/reservation.h"
 
+#include "controlplane/scheduler/devices/binding_conditions.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
-#include "controlplane/scheduler/devices/binding_conditions.h"
 
 enum { PATIENCE_MS = 30 * 1000 };
 

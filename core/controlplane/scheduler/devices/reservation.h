@@ -13,8 +13,8 @@
 #ifndef SCHED_DEVICES_RESERVATION_H
 #define SCHED_DEVICES_RESERVATION_H
 
-#include "lib/loop/activity.h"
 #include "controlplane/scheduler/devices/allocate.h"
+#include "lib/loop/activity.h"
 
 struct reservation { /* all zero: not begun */
     struct selector_index_entry *places, *assumed;

@@ -3,8 +3,8 @@
 #ifndef SCHED_EXTENDERS_CALL_H
 #define SCHED_EXTENDERS_CALL_H
 
-#include "lib/loop/loop.h"
 #include "controlplane/scheduler/class.h"
+#include "lib/loop/loop.h"
 #include "lib/net/http/url_client.h"
 
 struct extenders {

@@ -1,11 +1,11 @@
 /* DynamicResources: places a pod on a node where its ResourceClaims are or can be allocated. The
  * allocator is in sched/devices. */
-#include "lib/base/limits.h"
-#include "lib/codec/node_selector.h"
 #include "controlplane/scheduler/devices/binding_conditions.h"
 #include "controlplane/scheduler/devices/extended_claim.h"
 #include "controlplane/scheduler/devices/reservation.h"
 #include "controlplane/scheduler/plugins/plugins.h"
+#include "lib/base/limits.h"
+#include "lib/codec/node_selector.h"
 
 /* What the pod needs on the nodes that lack the same of its extended resources. */
 struct variant {

@@ -1,7 +1,7 @@
 /* NodeUnschedulable: filters out cordoned nodes, unless the pod tolerates the unschedulable taint.
  */
-#include "lib/codec/taint.h"
 #include "controlplane/scheduler/plugins/plugins.h"
+#include "lib/codec/taint.h"
 
 static bool schedulable(const struct sched_class *class, const struct sched_node *node)
 {

@@ -4,8 +4,8 @@
  * driver with preventPodSchedulingIfMissing must be in the CSINode (KEP-5030). Source:
  * kubernetes.io, "Node-specific Volume Limits".
  */
-#include "lib/base/limits.h"
 #include "controlplane/scheduler/plugins/volumes.h"
+#include "lib/base/limits.h"
 
 struct limits {
     struct sched_host *host;

@@ -1,13 +1,13 @@
 /* See in_place.h. */
 #include "controlplane/store/backup/in_place.h"
 
-#include "lib/base/limits.h"
-#include "lib/release/version.h"
-#include "kube/object_restore/object.h"
-#include "kube/volume/volume_backup.h"
 #include "controlplane/store/backup/in_place_objects.h"
 #include "controlplane/store/disk/format.h"
 #include "controlplane/store/format.h"
+#include "kube/object_restore/object.h"
+#include "kube/volume/volume_backup.h"
+#include "lib/base/limits.h"
+#include "lib/release/version.h"
 
 #define UNMERGED    REPLACE_AREA "u" /* as long as REPLACE_STAGED */
 #define MACHINE     "/machine.keelson.dev/"

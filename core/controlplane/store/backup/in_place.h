@@ -1,6 +1,6 @@
 /*
- * Restore in place: which values of a backup replace the current ones, as ops for controlplane/store/replace.h.
- * The caller gives each list of ops to the store as one command:
+ * Restore in place: which values of a backup replace the current ones, as ops for
+ * controlplane/store/replace.h. The caller gives each list of ops to the store as one command:
  *
  *   in_place_begin -> in_place_stage, for each batch -> in_place_merge, until 0 -> in_place_commit
  *
@@ -19,9 +19,9 @@
 #ifndef STORE_BACKUP_IN_PLACE_H
 #define STORE_BACKUP_IN_PLACE_H
 
+#include "controlplane/store/replace.h"
 #include "lib/base/map.h"
 #include "lib/codec/json.h"
-#include "controlplane/store/replace.h"
 
 #define IN_PLACE_ATTEMPT_KEY REPLACE_AREA "a" /* in_place_attempt of the area's owner */
 #define IN_PLACE_FREEZE_KEY  REPLACE_AREA "f" /* its revision identifies the running merge */

@@ -1,7 +1,7 @@
 /* CA bundles, token Secrets and service accounts in a restore. See in_place_objects.h. */
-#include "lib/port/crypto.h"
-#include "kube/object_restore/object.h"
 #include "controlplane/store/backup/in_place_objects.h"
+#include "kube/object_restore/object.h"
+#include "lib/port/crypto.h"
 
 #define TOKEN_TYPE "kubernetes.io/service-account-token"
 

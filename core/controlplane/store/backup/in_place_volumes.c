@@ -1,7 +1,7 @@
 /* PersistentVolumes and their claims in a restore. See in_place_objects.h. */
+#include "controlplane/store/backup/in_place_objects.h"
 #include "kube/object_restore/volume.h"
 #include "kube/volume/deleted_volumes.h"
-#include "controlplane/store/backup/in_place_objects.h"
 
 /* ---- claims ---- */
 

@@ -1,8 +1,8 @@
 /* Pods, and the objects that describe running pods, in a restore. See in_place_objects.h. */
-#include "kube/machine_api/restore_annotation.h"
-#include "lib/codec/time.h"
-#include "kube/object_restore/object.h"
 #include "controlplane/store/backup/in_place_objects.h"
+#include "kube/machine_api/restore_annotation.h"
+#include "kube/object_restore/object.h"
+#include "lib/codec/time.h"
 
 enum { DEFAULT_GRACE_S = 30, GRACE_MAX_S = 365 * 24 * 3600 };
 

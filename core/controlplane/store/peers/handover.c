@@ -1,8 +1,8 @@
 /* See handover.h. */
 #include "controlplane/store/peers/handover.h"
 
-#include "lib/base/log.h"
 #include "controlplane/store/followers.h"
+#include "lib/base/log.h"
 
 /* Slow disks get no more time: the election needs the same fsyncs without this replica. */
 enum { LIMIT_MS = 2000, POLL_MS = 10, DRAIN_MS = 100 };

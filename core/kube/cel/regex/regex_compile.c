@@ -3,9 +3,9 @@
  * follows a node, and returns the node's first one. The shape of a loop decides which match is
  * preferred when its body can be empty, so loops have the shapes of Go's.
  */
-#include "lib/base/assert.h"
 #include "kube/cel/regex/regex_int.h"
 #include "kube/cel/regex/regex_lex.h"
+#include "lib/base/assert.h"
 #include "lib/codec/utf8.h"
 
 enum { TREE_BYTES = 32 << 20 };

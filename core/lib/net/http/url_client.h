@@ -18,10 +18,11 @@
  * Handlers run from the loop, never from inside a function of this header. They may call any of
  * these functions except url_client_free.
  *
- * Lookup: see lib/net/resolve.h. All addresses are tried, alternating between the families; the next
- * attempt starts when one fails or has taken 250 ms (RFC 8305).
+ * Lookup: see lib/net/resolve.h. All addresses are tried, alternating between the families; the
+ * next attempt starts when one fails or has taken 250 ms (RFC 8305).
  *
- * Proxy: see lib/net/http/http_proxy.h. https is tunneled with CONNECT; http uses the absolute form.
+ * Proxy: see lib/net/http/http_proxy.h. https is tunneled with CONNECT; http uses the absolute
+ * form.
  *
  * Pool: a connection is reused for the same origin, address, server name, TLS settings and proxy.
  * If a reused connection fails before a response arrives, a request that is safe to repeat is sent

@@ -7,10 +7,10 @@
  * TLS handshake with the server, if there is one.
  */
 #include "lib/base/str_buffer.h"
-#include "lib/port/poll.h"
 #include "lib/net/dial.h"
 #include "lib/net/http/url_client_int.h"
 #include "lib/net/socket_layer.h"
+#include "lib/port/poll.h"
 
 /* Addresses to try that accept a connection but complete no handshake. */
 enum { MAX_SILENT_SERVERS = 3, AUTHORITY_BYTES = HTTP_HOST_BYTES + 16 };

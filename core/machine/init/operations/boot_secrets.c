@@ -10,15 +10,15 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "kernel-glue/abi/subprocess.h"
+#include "lib/port/file.h"
+#include "lib/port/secret_file.h"
 #include "machine/config/config_import.h"
 #include "machine/config/config_sources.h"
 #include "machine/config/disk_image/esp_secrets.h"
 #include "machine/init/operations/boot_slots.h"
 #include "machine/init/operations/encryption.h"
 #include "machine/init/setup/setup_layers.h"
-#include "kernel-glue/abi/subprocess.h"
-#include "lib/port/file.h"
-#include "lib/port/secret_file.h"
 
 #define FILE_NAME "keelson.yaml"
 

@@ -6,19 +6,19 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "lib/base/mem.h"
-#include "lib/base/str_buffer.h"
 #include "drivers/boot/bios_boot.h"
 #include "drivers/boot/crash_record.h"
 #include "drivers/boot/disk_layout.h"
 #include "drivers/boot/efi_boot.h"
 #include "drivers/boot/system_image.h"
-#include "machine/install/efi_image.h"
-#include "machine/install/secure_boot.h"
 #include "kernel-glue/boot/early.h"
+#include "lib/base/mem.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/disk_dir.h"
 #include "lib/port/file.h"
 #include "machine/boot_slots/arguments.h"
+#include "machine/install/efi_image.h"
+#include "machine/install/secure_boot.h"
 
 #define CHAINLOADER_FILE "/lib/chainloader.efi"
 

@@ -6,14 +6,14 @@
  */
 #include <inttypes.h>
 
-#include "lib/base/log.h"
 #include "drivers/repair/output.h"
-#include "machine/init/operations/logs.h"
-#include "machine/init/operations/repair.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/boot/capture.h"
 #include "kernel-glue/boot/clock.h"
+#include "lib/base/log.h"
 #include "lib/port/repair.h"
+#include "machine/init/operations/logs.h"
+#include "machine/init/operations/repair.h"
 
 enum { LINKTYPE_LINUX_SLL2 = 276, SECOND_US = 1000000, MILLISECOND_NS = 1000000 };
 

@@ -3,8 +3,11 @@
 
 #include <unistd.h>
 
+#include "kernel-glue/abi/subprocess.h"
 #include "lib/base/log.h"
 #include "lib/codec/ascii.h"
+#include "lib/port/file.h"
+#include "lib/port/machine_layout.h"
 #include "machine/config/config_capacity.h"
 #include "machine/config/config_kernel.h"
 #include "machine/config/config_manifests.h"
@@ -16,9 +19,6 @@
 #include "machine/init/setup/setup_int.h"
 #include "machine/init/setup/setup_layers.h"
 #include "machine/init/supervisor_configuration.h"
-#include "kernel-glue/abi/subprocess.h"
-#include "lib/port/file.h"
-#include "lib/port/machine_layout.h"
 
 enum { TRIAL_MIN_S = 10, TRIAL_MAX_S = 3600 };
 

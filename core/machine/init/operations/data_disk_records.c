@@ -1,7 +1,7 @@
 /* The files NAME.json, {id, serial, selector, formats}. See data_disks_int.h. */
 #include "drivers/boot/sysfs.h"
-#include "machine/init/operations/data_disks_int.h"
 #include "lib/port/file.h"
+#include "machine/init/operations/data_disks_int.h"
 
 #define SUFFIX ".json"
 

@@ -2,7 +2,6 @@
 #include <ctype.h>
 #include <unistd.h>
 
-#include "lib/base/log.h"
 #include "drivers/boot/device_links.h"
 #include "drivers/boot/ext4_tools.h"
 #include "drivers/boot/modules.h"
@@ -10,13 +9,14 @@
 #include "drivers/install/disk_search.h"
 #include "drivers/install/raw_disk.h"
 #include "drivers/volume/data_disk_dir.h"
-#include "machine/init/operations/data_disks_int.h"
-#include "machine/install/blank.h"
-#include "machine/install/volume.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/boot/disk_users.h"
 #include "kernel-glue/boot/disks.h"
+#include "lib/base/log.h"
 #include "lib/port/file.h"
+#include "machine/init/operations/data_disks_int.h"
+#include "machine/install/blank.h"
+#include "machine/install/volume.h"
 
 #define E2FSCK SYSTEM_DIR "/sbin/e2fsck"
 

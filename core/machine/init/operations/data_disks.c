@@ -8,14 +8,14 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "lib/base/log.h"
-#include "lib/base/str_buffer.h"
-#include "machine/config/config.h"
 #include "drivers/boot/sysfs.h"
 #include "drivers/volume/data_disk_dir.h"
-#include "machine/init/operations/data_disks_int.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
+#include "machine/config/config.h"
+#include "machine/init/operations/data_disks_int.h"
 
 void data_disk_report(struct data_disk *d, const char *phase, const char *fmt, ...)
 {

@@ -5,9 +5,9 @@
 #ifndef INIT_OPERATIONS_DATA_DISKS_INT_H
 #define INIT_OPERATIONS_DATA_DISKS_INT_H
 
+#include "lib/port/data_disk.h"
 #include "machine/init/operations/data_disks.h"
 #include "machine/install/data_disk_choice.h"
-#include "lib/port/data_disk.h"
 
 #define DATA_DISKS_DIR "disks"
 #define DATA_DISK_STILL_IN_USE                                                                   \

@@ -4,6 +4,10 @@
 #include <unistd.h>
 
 #include "controlplane/backup/sealed_backups.h"
+#include "controlplane/join/offline_open.h"
+#include "controlplane/keys/wrap_keys.h"
+#include "lib/port/disk_dir.h"
+#include "lib/port/file.h"
 #include "machine/config/config_import.h"
 #include "machine/config/config_sources.h"
 #include "machine/config/disk_image/esp_secrets.h"
@@ -12,10 +16,6 @@
 #include "machine/init/setup/disk_settings.h"
 #include "machine/init/setup/setup_layers.h"
 #include "machine/init/setup/setup_state.h"
-#include "controlplane/join/offline_open.h"
-#include "controlplane/keys/wrap_keys.h"
-#include "lib/port/disk_dir.h"
-#include "lib/port/file.h"
 
 enum { WRAP_FILE_MAX_BYTES = 64 * 1024, LISTING_MAX_BYTES = 64 * 1024, PROBLEM_MAX_BYTES = 1024 };
 
@@ -45,7 +45,8 @@ static int find_secret_files(struct findings *f, int data_fd, struct err *err)
     return rc;
 }
 
-/* The store is as well protected as the keys that wrap its keys: see controlplane/keys/wrap_keys.h. */
+/* The store is as well protected as the keys that wrap its keys: see controlplane/keys/wrap_keys.h.
+ */
 static void find_store(struct findings *f, int data_fd)
 {
     char *text = arena_alloc(f->arena, WRAP_FILE_MAX_BYTES);

@@ -1,10 +1,10 @@
 /* Observes the machine's faults. See machine.h. */
 #include "drivers/host/faults.h"
 
+#include "lib/port/findings.h"
 #include "machine/config/config.h"
 #include "machine/init/operations/data_disks_int.h"
 #include "machine/init/operations/machine.h"
-#include "lib/port/findings.h"
 
 enum { PROBE_MS = 240 * 1000 }; /* within the limit of the operation */
 

@@ -1,11 +1,11 @@
 /* See kernel_arguments.h. */
 #include "machine/init/operations/kernel_arguments.h"
 
+#include "kube/machine_api/machine_configuration.h"
 #include "lib/base/str_buffer.h"
+#include "lib/port/file.h"
 #include "machine/config/config_kernel.h"
 #include "machine/init/operations/boot_slots.h"
-#include "lib/port/file.h"
-#include "kube/machine_api/machine_configuration.h"
 
 enum { REQUEST_MAX_BYTES = 253, PATH_BYTES = 2 * START_PATH };
 

@@ -2,8 +2,8 @@
 #ifndef INIT_OPERATIONS_KERNEL_ARGUMENTS_H
 #define INIT_OPERATIONS_KERNEL_ARGUMENTS_H
 
-#include "machine/init/operations/operations.h"
 #include "machine/boot_slots/arguments.h"
+#include "machine/init/operations/operations.h"
 
 /* {arguments, request, trialSeconds, checksPods, dryRun}: PID 1 then reboots into their trial. */
 int operation_arguments_try(struct operation_call *call, struct err *err) MUST_CHECK;

@@ -3,12 +3,12 @@
 #include <unistd.h>
 
 #include "drivers/repair/output.h"
-#include "machine/init/operations/logs.h"
-#include "machine/init/operations/repair.h"
 #include "kernel-glue/abi/path.h"
 #include "kube/logs/log_files.h"
 #include "kube/logs/log_query.h"
 #include "lib/port/file.h"
+#include "machine/init/operations/logs.h"
+#include "machine/init/operations/repair.h"
 
 enum {
     FILE_POLL_MS = 250,

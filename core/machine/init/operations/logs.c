@@ -10,9 +10,9 @@
 #include "drivers/boot/tool.h"
 #include "kernel-glue/boot/clock.h"
 #include "kernel-glue/boot/confine.h"
-#include "lib/ipc/role_rights.h"
 #include "kube/logs/log_files.h"
 #include "kube/logs/log_query.h"
+#include "lib/ipc/role_rights.h"
 #include "lib/port/file.h"
 
 #define JOURNALCTL "/usr/bin/journalctl"

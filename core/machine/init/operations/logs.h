@@ -7,8 +7,8 @@
 
 #include <sys/stat.h>
 
-#include "machine/init/operations/operations.h"
 #include "kube/logs/log_record.h"
+#include "machine/init/operations/operations.h"
 
 /* Arguments: {boot, path, query}, the last two as for log_query_parse. Returns the response's body
  * as a file. */

@@ -3,14 +3,14 @@
 
 #include <sys/stat.h>
 
-#include "lib/codec/time.h"
 #include "drivers/boot/disk_layout.h"
 #include "drivers/host/faults.h"
 #include "drivers/host/inventory.h"
+#include "kernel-glue/boot/clock.h"
+#include "lib/codec/time.h"
+#include "lib/port/file.h"
 #include "machine/init/operations/rescue_disk.h"
 #include "machine/init/setup/setup_int.h"
-#include "kernel-glue/boot/clock.h"
-#include "lib/port/file.h"
 
 int operation_hardware(struct operation_call *call, struct err *err)
 {

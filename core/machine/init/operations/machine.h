@@ -11,8 +11,8 @@ int operation_hardware(struct operation_call *call, struct err *err) MUST_CHECK;
 int operation_install_hardware(struct operation_call *call, struct err *err) MUST_CHECK;
 /* No arguments. Result: temperatures, as in the status. A sensor can block it. */
 int operation_temperatures(struct operation_call *call, struct err *err) MUST_CHECK;
-/* Argument: scan, an enum findings_scan. Result: observations (lib/port/findings.h), and incomplete if
- * some disk could not be read. */
+/* Argument: scan, an enum findings_scan. Result: observations (lib/port/findings.h), and incomplete
+ * if some disk could not be read. */
 int operation_faults(struct operation_call *call, struct err *err) MUST_CHECK;
 /* Marks the disk to be erased at the next boot; then PID 1 reboots. Argument: keepConfiguration. */
 int operation_reset(struct operation_call *call, struct err *err) MUST_CHECK;

@@ -1,6 +1,7 @@
 /* See operations.h. */
 #include "machine/init/operations/operations.h"
 
+#include "lib/ipc/operation.h"
 #include "machine/init/operations/configuration.h"
 #include "machine/init/operations/data_disks.h"
 #include "machine/init/operations/encryption.h"
@@ -14,7 +15,6 @@
 #include "machine/init/operations/restic.h"
 #include "machine/init/operations/restore.h"
 #include "machine/init/operations/volume_keys.h"
-#include "lib/ipc/operation.h"
 
 enum { ARENA_MAX_BYTES = 64 * OPERATION_JSON_MAX_BYTES };
 

@@ -5,13 +5,13 @@
 #include <unistd.h>
 
 #include "drivers/boot/modules.h"
-#include "machine/init/operations/boot_slots.h"
-#include "machine/init/operations/kernel_arguments.h"
 #include "kernel-glue/abi/path.h"
 #include "lib/port/disk_dir.h"
 #include "lib/port/file.h"
 #include "lib/port/image_store.h"
 #include "lib/port/kernel_names.h"
+#include "machine/init/operations/boot_slots.h"
+#include "machine/init/operations/kernel_arguments.h"
 
 #define BUILT_IN_KEYS "/lib/release-keys.pem"
 

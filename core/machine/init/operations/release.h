@@ -1,7 +1,7 @@
 /*
  * Operations on releases and boot slots. All return the state of the slots,
- * {slots, attempt, onTrial} (machine/boot_slots/slots.h), and tell PID 1 the length of the trial. onTrial
- * includes kernel arguments, unless a configuration change is going to confirm them.
+ * {slots, attempt, onTrial} (machine/boot_slots/slots.h), and tell PID 1 the length of the trial.
+ * onTrial includes kernel arguments, unless a configuration change is going to confirm them.
  */
 #ifndef INIT_OPERATIONS_RELEASE_H
 #define INIT_OPERATIONS_RELEASE_H

@@ -7,19 +7,19 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "lib/base/log.h"
 #include "drivers/image/unpack.h"
 #include "drivers/repair/disk_usage.h"
 #include "drivers/repair/files.h"
 #include "drivers/volume/encryption.h"
 #include "drivers/volume/local.h"
-#include "machine/init/operations/volume_keys.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/log.h"
 #include "lib/ipc/role_rights.h"
 #include "lib/port/file.h"
 #include "lib/port/image_confine.h"
 #include "lib/port/repair.h"
 #include "lib/port/volume_import.h"
+#include "machine/init/operations/volume_keys.h"
 
 #define CLEANUP_LOCATION __attribute__((cleanup(location_close)))
 

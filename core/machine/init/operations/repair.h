@@ -1,6 +1,7 @@
 /*
- * The operations behind lib/port/repair.h. The input of each is a pipe: the response is written to it,
- * or the archive is read from it. Their arguments are strings, named as the request's parameters.
+ * The operations behind lib/port/repair.h. The input of each is a pipe: the response is written to
+ * it, or the archive is read from it. Their arguments are strings, named as the request's
+ * parameters.
  */
 #ifndef INIT_OPERATIONS_REPAIR_H
 #define INIT_OPERATIONS_REPAIR_H
@@ -28,8 +29,8 @@ int operation_finish_import(struct operation_call *call, struct err *err) MUST_C
 /* {interface, host, port, seconds, maxBytes, packetBytes}, each optional. Writes a pcap file. */
 int operation_capture(struct operation_call *call, struct err *err) MUST_CHECK;
 
-/* {query: that of kube/logs/log_query.h}. Writes the matching lines, also those that are logged later,
- * until the reader has gone. */
+/* {query: that of kube/logs/log_query.h}. Writes the matching lines, also those that are logged
+ * later, until the reader has gone. */
 int operation_follow_log(struct operation_call *call, struct err *err) MUST_CHECK;
 
 #endif

@@ -8,9 +8,9 @@
 #ifndef INIT_OPERATIONS_RESCUE_H
 #define INIT_OPERATIONS_RESCUE_H
 
-#include "machine/init/operations/operations.h"
-#include "lib/ipc/role.h"
 #include "controlplane/store/backup/backup.h"
+#include "lib/ipc/role.h"
+#include "machine/init/operations/operations.h"
 
 /* {passphrase} -> {hasPassphrase, hasData}. -E_FORBIDDEN: the node has another one. It also fails
  * if it cannot tell whether the node has one. hasData is false while the state partition is not
@@ -23,10 +23,9 @@ int operation_rescue_kubeconfig(struct operation_call *call, struct err *err) MU
 /* {passphrase, step}, only on an installer. TAG_STEP_FIRST asks the supervisor to boot the node.
  *
  *   describe   -> {file}: its keelson.yaml, if it has a passphrase; or {lost}: why it has none
- *   write      {file, dropStored, emptyStore}. Rewrites its system (machine/install/reinstall.h), and
- *              boots it. The options replace keelson.yaml, discard the stored NodeConfigurations,
- *              and set the store aside for a new cluster with the same keys
- *   boot */
+ *   write      {file, dropStored, emptyStore}. Rewrites its system (machine/install/reinstall.h),
+ * and boots it. The options replace keelson.yaml, discard the stored NodeConfigurations, and set
+ * the store aside for a new cluster with the same keys boot */
 int operation_reinstall(struct operation_call *call, struct err *err) MUST_CHECK;
 
 /* These write to a pipe, as in repair.h. */

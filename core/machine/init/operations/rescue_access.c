@@ -2,9 +2,12 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "drivers/boot/sysfs.h"
+#include "kernel-glue/abi/path.h"
+#include "kernel-glue/boot/disks.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/passphrase_text.h"
-#include "drivers/boot/sysfs.h"
+#include "lib/port/file.h"
 #include "machine/init/operations/data_disks_int.h"
 #include "machine/init/operations/rescue.h"
 #include "machine/init/operations/rescue_disk.h"
@@ -12,9 +15,6 @@
 #include "machine/init/setup/disk_settings.h"
 #include "machine/init/setup/setup_int.h"
 #include "machine/init/setup/setup_layers.h"
-#include "kernel-glue/abi/path.h"
-#include "kernel-glue/boot/disks.h"
-#include "lib/port/file.h"
 #include "machine/rescue/salvage.h"
 
 #define CANNOT_TELL "cannot tell whether this node has a recovery passphrase"

@@ -3,18 +3,18 @@
 
 #include "controlplane/backup/backup_dir.h"
 #include "controlplane/backup/sealed_backups.h"
-#include "lib/base/str_buffer.h"
-#include "lib/codec/time.h"
+#include "controlplane/keys/backup_key.h"
 #include "drivers/repair/output.h"
-#include "machine/init/operations/repair.h"
-#include "machine/init/operations/rescue.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/boot/confine.h"
-#include "controlplane/keys/backup_key.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/time.h"
 #include "lib/ipc/role_rights.h"
 #include "lib/port/disk_dir.h"
 #include "lib/port/file.h"
 #include "lib/port/secret_file.h"
+#include "machine/init/operations/repair.h"
+#include "machine/init/operations/rescue.h"
 
 enum { ROW_ARENA_BYTES = 64 * 1024, HEAD_BYTES = 1024, PIECE_BYTES = 64 * 1024 };
 

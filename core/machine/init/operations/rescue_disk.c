@@ -6,9 +6,6 @@
 #include <sys/file.h>
 #include <unistd.h>
 
-#include "lib/base/log.h"
-#include "lib/base/str_buffer.h"
-#include "machine/config/config.h"
 #include "drivers/boot/block_device.h"
 #include "drivers/boot/ext4_tools.h"
 #include "drivers/boot/modules.h"
@@ -16,16 +13,19 @@
 #include "drivers/boot/system_image.h"
 #include "drivers/install/disk_search.h"
 #include "drivers/install/install_source.h"
-#include "machine/init/operations/data_disks_int.h"
-#include "machine/install/target.h"
-#include "machine/install/volume.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/boot/disks.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "lib/ipc/operation.h"
 #include "lib/port/disk_layout.h"
 #include "lib/port/file.h"
 #include "lib/port/stored_format.h"
 #include "lib/release/version.h"
+#include "machine/config/config.h"
+#include "machine/init/operations/data_disks_int.h"
+#include "machine/install/target.h"
+#include "machine/install/volume.h"
 
 #define RESCUE_DIR "/run/keelson-rescue"
 #define DISK_LINK  RESCUE_DIR "/disk"

@@ -10,8 +10,8 @@
 #ifndef INIT_OPERATIONS_RESCUE_DISK_H
 #define INIT_OPERATIONS_RESCUE_DISK_H
 
-#include "machine/init/operations/operations.h"
 #include "lib/port/machine_operation.h"
+#include "machine/init/operations/operations.h"
 
 /* Of the disks that hold a node, the first that was part of a cluster, or else the first.
  * *ret_path is NULL if there is none. devices ends with NULL. */

@@ -8,20 +8,20 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "controlplane/join/join_files.h"
+#include "controlplane/keys/ca_set.h"
+#include "controlplane/keys/secret_buf.h"
+#include "kernel-glue/abi/path.h"
+#include "kernel-glue/boot/clock.h"
+#include "lib/net/revocation_list.h"
+#include "lib/port/credentials.h"
+#include "lib/port/file.h"
+#include "lib/port/secret_file.h"
 #include "machine/config/config.h"
 #include "machine/init/machine.h"
 #include "machine/init/operations/logs.h"
 #include "machine/init/operations/rescue.h"
 #include "machine/init/setup/setup_layers.h"
-#include "controlplane/join/join_files.h"
-#include "kernel-glue/abi/path.h"
-#include "kernel-glue/boot/clock.h"
-#include "controlplane/keys/ca_set.h"
-#include "controlplane/keys/secret_buf.h"
-#include "lib/port/credentials.h"
-#include "lib/port/file.h"
-#include "lib/port/secret_file.h"
-#include "lib/net/revocation_list.h"
 
 enum { PEM_MAX_BYTES = 32 * 1024 };
 

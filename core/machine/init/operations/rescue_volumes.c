@@ -4,20 +4,20 @@
 #include <limits.h>
 #include <sys/statvfs.h>
 
-#include "lib/base/str_buffer.h"
-#include "machine/config/config.h"
 #include "drivers/boot/sysfs.h"
 #include "drivers/host/host_paths.h"
 #include "drivers/repair/output.h"
 #include "drivers/volume/data_disk_dir.h"
 #include "drivers/volume/local.h"
+#include "kernel-glue/abi/path.h"
+#include "lib/base/str_buffer.h"
+#include "lib/port/deleted_volume.h"
+#include "lib/port/file.h"
+#include "machine/config/config.h"
 #include "machine/init/operations/data_disks_int.h"
 #include "machine/init/operations/repair.h"
 #include "machine/init/operations/rescue.h"
 #include "machine/init/operations/rescue_disk.h"
-#include "kernel-glue/abi/path.h"
-#include "lib/port/deleted_volume.h"
-#include "lib/port/file.h"
 
 enum { ROW_ARENA_BYTES = 64 * 1024 };
 

@@ -6,15 +6,15 @@
 #include <sys/file.h>
 #include <unistd.h>
 
-#include "lib/base/log.h"
-#include "lib/codec/names.h"
-#include "lib/codec/restic_output.h"
 #include "drivers/boot/system_image.h"
 #include "drivers/restic/restic.h"
 #include "drivers/restic/sandbox.h"
 #include "drivers/volume/data_disk_dir.h"
 #include "drivers/volume/local.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/log.h"
+#include "lib/codec/names.h"
+#include "lib/codec/restic_output.h"
 #include "lib/ipc/outbound_client.h"
 #include "lib/port/fd.h"
 #include "lib/port/file.h"

@@ -2,8 +2,8 @@
  * One step of a volume backup or restore (drivers/restic/restic.h). The input is the supervisor's
  * `outbound` settings, if there are any. -E_BUSY while another step runs on this node.
  *
- * The arguments are a job of controlplane/api/machine/volume_job.c, with `node`, with `keepBytes` of the system
- * disk, with `diskPath` if the target is a data disk, and with an `action`:
+ * The arguments are a job of controlplane/api/machine/volume_job.c, with `node`, with `keepBytes`
+ * of the system disk, with `diskPath` if the target is a data disk, and with an `action`:
  *
  *   open
  *   backup   path, namespace, claim, volume, live, copiedSeconds

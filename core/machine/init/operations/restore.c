@@ -4,13 +4,13 @@
 #include <sys/statvfs.h>
 
 #include "controlplane/backup/restore_order.h"
+#include "controlplane/store/backup/in_place.h"
 #include "lib/codec/names.h"
 #include "lib/codec/time.h"
-#include "machine/init/operations/rescue.h"
-#include "machine/init/operations/rescue_disk.h"
 #include "lib/port/file.h"
 #include "lib/port/secret_file.h"
-#include "controlplane/store/backup/in_place.h"
+#include "machine/init/operations/rescue.h"
+#include "machine/init/operations/rescue_disk.h"
 
 static int add_batch(struct operation_call *call, int dir_fd, struct json *order, struct err *err)
 {

@@ -8,17 +8,17 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "lib/base/version.h"
-#include "lib/codec/time.h"
-#include "machine/config/config_layers.h"
 #include "drivers/boot/sysfs.h"
-#include "machine/init/machine.h"
-#include "machine/init/operations/logs.h"
-#include "machine/init/operations/machine.h"
 #include "kernel-glue/boot/clock.h"
 #include "kube/logs/bundle.h"
 #include "kube/logs/log_query.h"
+#include "lib/base/version.h"
+#include "lib/codec/time.h"
 #include "lib/port/file.h"
+#include "machine/config/config_layers.h"
+#include "machine/init/machine.h"
+#include "machine/init/operations/logs.h"
+#include "machine/init/operations/machine.h"
 
 enum { BOOTS = 3, PROCESSES_MAX = 4096, KERNEL_FILE_MAX_BYTES = 256 * 1024 };
 enum { TEXT_MAX_BYTES = 16 * 1024 * 1024 };

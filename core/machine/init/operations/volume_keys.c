@@ -5,19 +5,19 @@
 #include <fcntl.h>
 #include <sys/file.h>
 
-#include "lib/base/log.h"
-#include "lib/base/str_buffer.h"
-#include "lib/codec/little_endian.h"
-#include "machine/config/config.h"
+#include "controlplane/keys/volume_key.h"
 #include "drivers/volume/data_disk_dir.h"
 #include "drivers/volume/encryption.h"
 #include "drivers/volume/local.h"
-#include "machine/init/operations/data_disks_int.h"
-#include "machine/init/setup/disk_settings.h"
 #include "kernel-glue/abi/path.h"
-#include "controlplane/keys/volume_key.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/little_endian.h"
 #include "lib/port/fd.h"
 #include "lib/port/file.h"
+#include "machine/config/config.h"
+#include "machine/init/operations/data_disks_int.h"
+#include "machine/init/setup/disk_settings.h"
 
 enum { NAMED_VOLUMES_MAX = 5 };
 _Static_assert((int)VOLUME_KEY_BYTES == (int)FSCRYPT_MASTER_KEY_BYTES, "one is the other");

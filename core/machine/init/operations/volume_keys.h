@@ -1,6 +1,6 @@
 /*
- * Creates and opens the keys of encrypted volumes (controlplane/keys/volume_key.h), and gives them to the
- * kernel.
+ * Creates and opens the keys of encrypted volumes (controlplane/keys/volume_key.h), and gives them
+ * to the kernel.
  *
  * They are wrapped with the node's disk key. A node without one keeps a key for just this purpose
  * in VOLUME_KEYS_CLEAR_DIR, with the files of controlplane/keys/disk_key.h below it.

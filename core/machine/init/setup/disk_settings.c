@@ -3,12 +3,12 @@
 
 #include <unistd.h>
 
+#include "kernel-glue/abi/subprocess.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
+#include "lib/port/file.h"
 #include "machine/config/config_import.h"
 #include "machine/init/setup/setup_layers.h"
-#include "kernel-glue/abi/subprocess.h"
-#include "lib/port/file.h"
 
 enum { ARENA_MAX_BYTES = 32 * CONFIG_SOURCES_MAX_BYTES };
 

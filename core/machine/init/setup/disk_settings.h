@@ -2,8 +2,8 @@
 #ifndef INIT_SETUP_DISK_SETTINGS_H
 #define INIT_SETUP_DISK_SETTINGS_H
 
-#include "machine/config/config_sources.h"
 #include "controlplane/keys/disk_passphrase.h"
+#include "machine/config/config_sources.h"
 
 struct disk_settings {
     bool sealing_off;

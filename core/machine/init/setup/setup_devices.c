@@ -1,6 +1,4 @@
 /* The setup steps that configure the kernel, load its modules and name devices. See setup.h. */
-#include "lib/base/log.h"
-#include "lib/base/str_buffer.h"
 #include "drivers/boot/device_access.h"
 #include "drivers/boot/device_links.h"
 #include "drivers/boot/efi_boot.h"
@@ -8,10 +6,12 @@
 #include "drivers/boot/modules.h"
 #include "drivers/boot/sysfs.h"
 #include "drivers/boot/system_image.h"
-#include "machine/init/setup/setup_int.h"
 #include "kernel-glue/boot/early.h"
 #include "kernel-glue/boot/machine.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
+#include "machine/init/setup/setup_int.h"
 
 enum { ARENA_BYTES = 8 << 20, LIST_BYTES = 256 };
 

@@ -1,11 +1,11 @@
 /* The setup steps that find the boot disk and mount its state partition. See setup.h. */
-#include "lib/codec/backup_partition.h"
 #include "drivers/boot/boot_disk.h"
 #include "drivers/boot/disk_layout.h"
 #include "drivers/boot/efi_boot.h"
 #include "drivers/boot/ext4_tools.h"
 #include "drivers/boot/state_fs.h"
 #include "drivers/boot/system_image.h"
+#include "lib/codec/backup_partition.h"
 #include "machine/init/operations/boot_slots.h"
 #include "machine/init/setup/setup_int.h"
 

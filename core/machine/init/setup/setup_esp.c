@@ -2,17 +2,17 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "drivers/boot/disk_layout.h"
+#include "drivers/boot/modules.h"
+#include "kernel-glue/boot/disks.h"
 #include "lib/base/log.h"
 #include "lib/base/mem.h"
 #include "lib/base/str_buffer.h"
-#include "drivers/boot/disk_layout.h"
-#include "drivers/boot/modules.h"
+#include "lib/port/file.h"
 #include "machine/init/operations/encryption.h"
 #include "machine/init/setup/setup_int.h"
 #include "machine/init/setup/setup_nocloud.h"
 #include "machine/install/volume.h"
-#include "kernel-glue/boot/disks.h"
-#include "lib/port/file.h"
 
 /* Held until the process exits. Otherwise a write could unmount the ESP under the step that reads
  * an invalid keelson.yaml again, which would then find no file and use the defaults. */

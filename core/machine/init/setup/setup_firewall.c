@@ -1,13 +1,13 @@
 /* The setup step that adds the rules of `firewall:`. See machine/init/supervisor_firewall.h. */
 #include <unistd.h>
 
-#include "machine/config/config.h"
 #include "drivers/rules/port_filter.h"
-#include "machine/init/setup/setup_int.h"
 #include "lib/ipc/disable.h"
 #include "lib/port/dns_socket.h"
 #include "lib/port/file.h"
 #include "lib/port/ingress_identity.h"
+#include "machine/config/config.h"
+#include "machine/init/setup/setup_int.h"
 
 enum { ARENA_BYTES = 8 << 20, ADDRESSES_MAX_BYTES = 1024 };
 

@@ -2,16 +2,16 @@
  * writable directories. See lib/port/boot.h. */
 #include <unistd.h>
 
-#include "lib/base/log.h"
-#include "lib/base/str_buffer.h"
-#include "lib/base/version.h"
-#include "machine/config/config.h"
 #include "drivers/host/host_paths.h"
 #include "drivers/host/host_quota.h"
 #include "drivers/host/identity.h"
 #include "drivers/host/storage_names.h"
-#include "machine/init/setup/setup_int.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
+#include "lib/base/version.h"
 #include "lib/port/file.h"
+#include "machine/config/config.h"
+#include "machine/init/setup/setup_int.h"
 
 static int write_os_release(struct err *err)
 {

@@ -3,9 +3,6 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "lib/base/log.h"
-#include "lib/base/str_buffer.h"
-#include "lib/codec/backup_partition.h"
 #include "drivers/boot/bios_boot.h"
 #include "drivers/boot/disk_layout.h"
 #include "drivers/boot/sysfs.h"
@@ -14,6 +11,10 @@
 #include "drivers/install/disk_search.h"
 #include "drivers/install/install_source.h"
 #include "drivers/install/target_files.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/backup_partition.h"
+#include "lib/port/file.h"
 #include "machine/init/init_int.h"
 #include "machine/init/operations/rescue_disk.h"
 #include "machine/init/setup/setup_int.h"
@@ -21,7 +22,6 @@
 #include "machine/install/installed_config.h"
 #include "machine/install/selection.h"
 #include "machine/install/volume.h"
-#include "lib/port/file.h"
 
 #define BOOT_RECORD INIT_STATE_DIR "/install-boot"
 #define ESP_RECORD  "loader/install-boot" /* on the target, for an installer without a disk */

@@ -1,22 +1,23 @@
 /* The setup steps that obtain keelson.yaml for an installer in memory: from the ISO, or from the
- * URL of the kernel's command line or of DHCP. Both parse it without rights. See lib/port/boot.h. */
+ * URL of the kernel's command line or of DHCP. Both parse it without rights. See lib/port/boot.h.
+ */
 #include "drivers/host/host_paths.h"
 #include "drivers/install/disk_search.h"
 #include "drivers/install/install_source.h"
 #include "drivers/loop/epoll.h"
 #include "drivers/net/lwip/dhcp.h"
 #include "drivers/net/socket/socket.h"
-#include "machine/init/init_int.h"
-#include "machine/init/operations/rescue_disk.h"
-#include "machine/init/setup/setup_int.h"
-#include "machine/init/setup/setup_layers.h"
-#include "machine/install/volume.h"
 #include "kernel-glue/boot/confine.h"
 #include "kernel-glue/boot/disks.h"
 #include "kernel-glue/boot/early.h"
 #include "lib/ipc/outbound_client.h"
 #include "lib/ipc/role_rights.h"
 #include "lib/port/file.h"
+#include "machine/init/init_int.h"
+#include "machine/init/operations/rescue_disk.h"
+#include "machine/init/setup/setup_int.h"
+#include "machine/init/setup/setup_layers.h"
+#include "machine/install/volume.h"
 
 #define URL_SOURCES "DHCP option 234, or keelson.config= on the kernel's command line"
 

@@ -3,12 +3,12 @@
 
 #include <unistd.h>
 
-#include "machine/config/config_import.h"
-#include "machine/init/supervisor_configuration.h"
 #include "kernel-glue/boot/confine.h"
 #include "lib/ipc/role_rights.h"
 #include "lib/port/file.h"
 #include "lib/port/secret_file.h"
+#include "machine/config/config_import.h"
+#include "machine/init/supervisor_configuration.h"
 
 enum { ARENA_MAX_BYTES = 32 * CONFIG_SOURCES_MAX_BYTES };
 

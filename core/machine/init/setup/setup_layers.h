@@ -1,6 +1,6 @@
 /*
- * The children's side of machine/init/supervisor_configuration.h: two steps, and what they share with the
- * configuration operations.
+ * The children's side of machine/init/supervisor_configuration.h: two steps, and what they share
+ * with the configuration operations.
  */
 #ifndef INIT_SETUP_SETUP_LAYERS_H
 #define INIT_SETUP_SETUP_LAYERS_H

@@ -1,18 +1,18 @@
 /* See setup_nocloud.h. */
 #include "machine/init/setup/setup_nocloud.h"
 
-#include "lib/base/log.h"
-#include "lib/base/str_buffer.h"
 #include "drivers/boot/disk_layout.h"
 #include "drivers/boot/sysfs.h"
 #include "drivers/install/guest_disks.h"
 #include "drivers/install/raw_disk.h"
 #include "drivers/install/tree_copy.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
+#include "lib/port/file.h"
 #include "machine/init/console.h"
 #include "machine/init/setup/setup_int.h"
 #include "machine/init/setup/setup_layers.h"
 #include "machine/install/nocloud.h"
-#include "lib/port/file.h"
 
 #define MOUNT_DIR "/run/keelson-nocloud/volume"
 

@@ -1,10 +1,10 @@
 /* The boot partition's recovery.pub. See machine/init/recovery.h. */
-#include "lib/base/log.h"
-#include "machine/init/recovery.h"
-#include "machine/init/setup/setup_int.h"
 #include "kernel-glue/boot/disks.h"
+#include "lib/base/log.h"
 #include "lib/port/credentials.h"
 #include "lib/port/file.h"
+#include "machine/init/recovery.h"
+#include "machine/init/setup/setup_int.h"
 
 #define ON_ESP "/esp/" RECOVERY_FILE
 

@@ -1,16 +1,16 @@
 /* The setup steps for a node in trouble: config-salvage and panic-log. See setup.h. */
 #include <unistd.h>
 
+#include "drivers/boot/crash_record.h"
+#include "drivers/boot/sysfs.h"
+#include "kube/logs/log_files.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/time.h"
+#include "lib/port/file.h"
 #include "machine/config/config.h"
-#include "drivers/boot/crash_record.h"
-#include "drivers/boot/sysfs.h"
 #include "machine/init/operations/logs.h"
 #include "machine/init/setup/setup_int.h"
-#include "kube/logs/log_files.h"
-#include "lib/port/file.h"
 #include "machine/rescue/salvage.h"
 
 enum { ARENA_MAX_BYTES = 8 * 1024 * 1024, PARTS_MAX = 64 };

@@ -2,19 +2,19 @@
  * The setup step that completes a reset, before anything else uses the disk. The attribute that
  * calls for it is cleared last, so after a power cut it runs again. See setup.h.
  */
-#include "lib/base/log.h"
-#include "lib/base/str_buffer.h"
-#include "machine/config/config_sources.h"
-#include "machine/config/disk_image/esp_secrets.h"
+#include "controlplane/keys/disk_key.h"
 #include "drivers/boot/disk_layout.h"
 #include "drivers/boot/erase.h"
+#include "kernel-glue/boot/disks.h"
+#include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
+#include "lib/port/credentials.h"
+#include "lib/port/file.h"
+#include "machine/config/config_sources.h"
+#include "machine/config/disk_image/esp_secrets.h"
 #include "machine/init/operations/kernel_arguments.h"
 #include "machine/init/setup/setup_int.h"
 #include "machine/install/volume.h"
-#include "kernel-glue/boot/disks.h"
-#include "controlplane/keys/disk_key.h"
-#include "lib/port/credentials.h"
-#include "lib/port/file.h"
 
 /* Secrets that were imported are part of keelson.yaml, so they are kept with it, and so is the key
  * that they may be encrypted with. */

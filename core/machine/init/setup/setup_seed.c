@@ -1,12 +1,12 @@
 /* The setup step that restores the random seed and the last known time. See setup.h. */
 #include <unistd.h>
 
+#include "kernel-glue/boot/machine.h"
 #include "lib/base/log.h"
 #include "lib/base/mem.h"
-#include "machine/init/setup/setup_int.h"
-#include "kernel-glue/boot/machine.h"
 #include "lib/port/crypto.h"
 #include "lib/port/file.h"
+#include "machine/init/setup/setup_int.h"
 
 enum { SEED_BYTES = 256 };
 

@@ -4,17 +4,17 @@
 #include <errno.h>
 #include <unistd.h>
 
+#include "controlplane/keys/disk_key.h"
+#include "drivers/tpm/tpm.h"
+#include "kernel-glue/boot/machine.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
+#include "lib/port/file.h"
+#include "lib/release/version.h"
 #include "machine/config/config_sources.h"
-#include "drivers/tpm/tpm.h"
 #include "machine/init/setup/disk_settings.h"
 #include "machine/init/setup/setup_layers.h"
 #include "machine/init/supervisor_state.h"
-#include "kernel-glue/boot/machine.h"
-#include "controlplane/keys/disk_key.h"
-#include "lib/port/file.h"
-#include "lib/release/version.h"
 
 enum { PATH_BYTES = START_PATH + 32, ARENA_MAX_BYTES = 4 * CONFIG_SOURCES_MAX_BYTES };
 

@@ -1,12 +1,12 @@
 /* The setup step that tells the node's own disks once a week which blocks are free. See setup.h. */
 #include <time.h>
 
-#include "lib/base/log.h"
 #include "drivers/boot/sysfs.h"
+#include "kernel-glue/boot/disks.h"
+#include "lib/base/log.h"
+#include "lib/port/file.h"
 #include "machine/init/operations/data_disks_int.h"
 #include "machine/init/setup/setup_int.h"
-#include "kernel-glue/boot/disks.h"
-#include "lib/port/file.h"
 
 enum { INTERVAL_S = 7 * 24 * 3600, ARENA_BYTES = 1 << 20 };
 

@@ -1,4 +1,5 @@
-/* See backup_volumes.h. It predicts what controlplane/backup/volumes_check.c does in the restored cluster. */
+/* See backup_volumes.h. It predicts what controlplane/backup/volumes_check.c does in the restored
+ * cluster. */
 #include "machine/install/page/backup_volumes.h"
 
 #include "kube/volume/data_disks.h"

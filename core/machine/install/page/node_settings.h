@@ -1,8 +1,8 @@
 /*
  * The settings with which this machine can replace a node of a backup. They come from the node's
- * NodeMachine: status.configuration.file (machine/config/config_public.h), or for a node of an earlier
- * release status.configuration.effective, which lacks long values, keys with secrets, and keys that
- * a NodeConfiguration overrides. Pure.
+ * NodeMachine: status.configuration.file (machine/config/config_public.h), or for a node of an
+ * earlier release status.configuration.effective, which lacks long values, keys with secrets, and
+ * keys that a NodeConfiguration overrides. Pure.
  */
 #ifndef INSTALL_PAGE_NODE_SETTINGS_H
 #define INSTALL_PAGE_NODE_SETTINGS_H

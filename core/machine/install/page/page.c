@@ -1,10 +1,10 @@
 /* See page.h. It listens once the hardware is listed, so that every request finds a list. */
 #include "machine/install/page/page.h"
 
+#include "controlplane/keys/secret_buf.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "machine/install/page/page_requests.h"
-#include "controlplane/keys/secret_buf.h"
 
 enum { PEM_MAX_BYTES = 4096, YEAR_S = 365 * 24 * 3600, LINES_BYTES = 256, PIN_BYTES = 48 };
 enum { LINGER_MS = 1000 }; /* for the last response to reach its client */

@@ -7,9 +7,9 @@
 #include "controlplane/backup/s3_xml.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/time.h"
+#include "lib/net/http/retry_after.h"
 #include "machine/config/config.h"
 #include "machine/install/page/bucket_listing.h"
-#include "lib/net/http/retry_after.h"
 
 enum {
     ARENA_BYTES = 16 << 20,

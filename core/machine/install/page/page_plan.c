@@ -2,18 +2,18 @@
 #include "machine/install/page/page_plan.h"
 
 #include "controlplane/api/auth/signed_code.h"
+#include "controlplane/keys/key_bundle.h"
+#include "controlplane/keys/passphrase.h"
+#include "controlplane/keys/secret_buf.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/backup_partition.h"
 #include "lib/codec/passphrase_text.h"
 #include "lib/codec/time.h"
 #include "lib/codec/yaml/yaml.h"
+#include "lib/net/url.h"
 #include "machine/config/config.h"
 #include "machine/install/page/backup_nodes.h"
 #include "machine/install/page/hardware_fit.h"
-#include "controlplane/keys/key_bundle.h"
-#include "controlplane/keys/passphrase.h"
-#include "controlplane/keys/secret_buf.h"
-#include "lib/net/url.h"
 
 enum { ARENA_BYTES = 64 * CONFIG_FILE_MOST };
 
@@ -387,8 +387,8 @@ static struct json *selector_of(struct arena *a, const struct json *disk)
     return selector;
 }
 
-/* The installer skips a disk that it has written from the same text (machine/install/target.h), but here
- * the user has asked to write it again, perhaps with another backup. */
+/* The installer skips a disk that it has written from the same text (machine/install/target.h), but
+ * here the user has asked to write it again, perhaps with another backup. */
 static void put_unique_comment(struct buf *out)
 {
     char id[2 * PASSPHRASE_GROUP_BYTES];

@@ -6,9 +6,9 @@
 #ifndef INSTALL_PAGE_PAGE_PLAN_H
 #define INSTALL_PAGE_PAGE_PLAN_H
 
+#include "controlplane/store/backup/backup.h"
 #include "lib/codec/json.h"
 #include "lib/ipc/start_msg.h"
-#include "controlplane/store/backup/backup.h"
 
 enum page_purpose { PAGE_CREATE, PAGE_JOIN, PAGE_RESTORE };
 enum page_file { PAGE_KUBECONFIG, PAGE_PASSPHRASE, PAGE_BACKUP_PASSPHRASE, PAGE_FILE__COUNT };

@@ -1,17 +1,17 @@
 /* See page_requests.h. */
 #include "machine/install/page/page_requests.h"
 
+#include "controlplane/frontend/ui_files.h"
+#include "controlplane/keys/secret_buf.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "lib/base/version.h"
-#include "machine/config/config.h"
-#include "controlplane/frontend/ui_files.h"
-#include "machine/install/page/page_bucket.h"
-#include "controlplane/keys/secret_buf.h"
-#include "lib/port/fd.h"
-#include "lib/port/file.h"
 #include "lib/net/http/http_status.h"
 #include "lib/net/url.h"
+#include "lib/port/fd.h"
+#include "lib/port/file.h"
+#include "machine/config/config.h"
+#include "machine/install/page/page_bucket.h"
 
 #define TEXT_TYPE "text/plain; charset=utf-8"
 #define INSTALLED "Keelson is installed, and the machine restarts.\n"

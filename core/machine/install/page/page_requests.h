@@ -3,9 +3,9 @@
 #define INSTALL_PAGE_PAGE_REQUESTS_H
 
 #include "controlplane/frontend/page_access.h"
-#include "machine/install/page/page_plan.h"
 #include "lib/ipc/operation.h"
 #include "lib/net/http/http_server.h"
+#include "machine/install/page/page_plan.h"
 
 struct page_request;
 

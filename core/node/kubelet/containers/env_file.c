@@ -2,11 +2,11 @@
 #include "node/kubelet/containers/env_file.h"
 
 #include "lib/base/limits.h"
+#include "lib/port/fd.h"
 #include "node/kubelet/containers/container.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/plugins/plugins.h"
 #include "node/kubelet/pod.h"
-#include "lib/port/fd.h"
 
 enum { FILE_BYTES = 1 << 20 };
 

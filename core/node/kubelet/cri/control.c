@@ -5,6 +5,7 @@
 #include <signal.h>
 
 #include "lib/base/log.h"
+#include "lib/net/url.h"
 #include "node/kubelet/containers/container.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/cri/cri_int.h"
@@ -12,7 +13,6 @@
 #include "node/kubelet/server/session.h"
 #include "node/kubelet/server/stream_tokens.h"
 #include "node/kubelet/status/host_features.h"
-#include "lib/net/url.h"
 
 enum { OUTPUT_BYTES = 4 * 1024 * 1024, LONGEST_S = 365 * 24 * 3600 };
 

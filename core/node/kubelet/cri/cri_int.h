@@ -3,10 +3,10 @@
 #define NODE_CRI_CRI_INT_H
 
 #include "lib/base/limits.h"
+#include "lib/net/http/grpc_server.h"
 #include "node/kubelet/containers/container.h"
 #include "node/kubelet/cri/cri.h"
 #include "node/kubelet/plugins/proto.h"
-#include "lib/net/http/grpc_server.h"
 
 struct cri_sandbox { /* a pod has two: the newest, and the one before */
     enum cri_stage stage;

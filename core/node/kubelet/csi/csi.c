@@ -1,9 +1,9 @@
 /* The CSI manager: its life, its watches, and helpers for the API. See csi.h. */
+#include "kube/volume/attachment.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "node/kubelet/csi/csi_int.h"
 #include "node/kubelet/pods.h"
-#include "kube/volume/attachment.h"
 
 enum { BACKOFF_FIRST_MS = 500 };
 

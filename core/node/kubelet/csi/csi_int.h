@@ -6,11 +6,11 @@
 #define NODE_CSI_CSI_INT_H
 
 #include "lib/base/backoff.h"
+#include "lib/port/volume_dir.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/csi/messages.h"
 #include "node/kubelet/plugins/call.h"
 #include "node/kubelet/volumes/volume_plugin.h"
-#include "lib/port/volume_dir.h"
 
 enum {
     CSI_CALL_TIMEOUT_S = 120,

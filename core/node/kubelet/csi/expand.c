@@ -7,6 +7,7 @@
  *
  * Every node expands a ReadWriteMany volume, also after the first has updated the claim.
  */
+#include "kube/volume/storage.h"
 #include "lib/codec/quantity.h"
 #include "lib/codec/time.h"
 #include "node/kubelet/csi/operation.h"
@@ -14,7 +15,6 @@
 #include "node/kubelet/pod.h"
 #include "node/kubelet/pods.h"
 #include "node/kubelet/status/events.h"
-#include "kube/volume/storage.h"
 
 #define RESIZE_STATUS "status.allocatedResourceStatuses.storage"
 

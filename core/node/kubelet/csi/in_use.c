@@ -8,10 +8,10 @@
  *
  * One write is pending at a time, and carries all changes since the last.
  */
+#include "kube/volume/attachment.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "node/kubelet/csi/csi_int.h"
-#include "kube/volume/attachment.h"
 
 enum { BACKOFF_MAX_MS = 8 * 1000 };
 

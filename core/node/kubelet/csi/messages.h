@@ -2,8 +2,8 @@
 #ifndef NODE_CSI_MESSAGES_H
 #define NODE_CSI_MESSAGES_H
 
-#include "node/kubelet/csi/csi.h"
 #include "lib/net/http/grpc_status.h"
+#include "node/kubelet/csi/csi.h"
 
 enum csi_method {
     CSI_GET_INFO,

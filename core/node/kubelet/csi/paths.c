@@ -1,7 +1,7 @@
 /* Upstream's directories and records. Drivers and backup tools compute these paths themselves. */
-#include "node/kubelet/csi/csi_int.h"
-#include "lib/port/crypto.h"
 #include "kube/volume/attachment.h"
+#include "lib/port/crypto.h"
+#include "node/kubelet/csi/csi_int.h"
 
 enum { DIGEST_TEXT = 2 * SHA256_BYTES + 1 };
 

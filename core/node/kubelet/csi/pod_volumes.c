@@ -1,11 +1,11 @@
 /* The CSI volume plugin: turns a pod's volumes into mounts, and tells the pod when they are usable.
  */
+#include "kube/volume/storage.h"
 #include "lib/codec/quantity.h"
 #include "node/kubelet/csi/operation.h"
 #include "node/kubelet/plugins/plugins.h"
 #include "node/kubelet/pod.h"
 #include "node/kubelet/volumes/sources.h"
-#include "kube/volume/storage.h"
 
 static struct csi_mount *mount_of(const struct volume *v)
 {

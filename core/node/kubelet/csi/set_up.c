@@ -1,9 +1,9 @@
 /* Sets up a mount: checks the attachment, stages, publishes and applies fsGroup. Republishes. */
+#include "kube/volume/attachment.h"
 #include "node/kubelet/csi/operation.h"
 #include "node/kubelet/plugins/plugins.h"
 #include "node/kubelet/pod.h"
 #include "node/kubelet/pods.h"
-#include "kube/volume/attachment.h"
 
 #define CONTEXT_PREFIX "csi.storage.k8s.io/"
 

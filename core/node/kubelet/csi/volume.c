@@ -1,7 +1,7 @@
 /* Volumes and their mounts: creating, finding and freeing them. See csi_int.h. */
+#include "kube/volume/attachment.h"
 #include "lib/base/limits.h"
 #include "node/kubelet/csi/operation.h"
-#include "kube/volume/attachment.h"
 
 void csi_volume_wake(struct csi_volume *v)
 {

@@ -1,6 +1,7 @@
 /* See credential_providers.h. */
 #include "node/kubelet/images/credential_providers.h"
 
+#include "kube/registry/reference.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/json_format.h"
@@ -8,7 +9,6 @@
 #include "node/kubelet/containers/credentials.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/plugins/plugins.h"
-#include "kube/registry/reference.h"
 
 #define API_VERSION "credentialprovider.kubelet.k8s.io/v1"
 

@@ -1,13 +1,13 @@
 /* See layer_peers.h. */
 #include "node/kubelet/images/layer_peers.h"
 
+#include "kube/registry/pull.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/condition.h"
+#include "lib/net/http/http_client.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/images/layer_server.h"
 #include "node/kubelet/network/routes.h"
-#include "kube/registry/pull.h"
-#include "lib/net/http/http_client.h"
 
 enum { RESPONSE_MS = 3000, JSON_BYTES = 16 * 1024 };
 

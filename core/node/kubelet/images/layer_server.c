@@ -1,10 +1,10 @@
 /* See layer_server.h. Each layer is sent on a connection of its own, which is then closed. */
 #include "node/kubelet/images/layer_server.h"
 
-#include "lib/base/str_buffer.h"
-#include "node/kubelet/context.h"
-#include "lib/port/fd.h"
 #include "kube/registry/reference.h"
+#include "lib/base/str_buffer.h"
+#include "lib/port/fd.h"
+#include "node/kubelet/context.h"
 
 enum {
     VALID_MS = 60 * 60 * 1000,

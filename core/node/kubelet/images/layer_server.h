@@ -12,8 +12,8 @@
 #ifndef NODE_IMAGES_LAYER_SERVER_H
 #define NODE_IMAGES_LAYER_SERVER_H
 
-#include "node/kubelet/types.h"
 #include "lib/net/http/http_server.h"
+#include "node/kubelet/types.h"
 
 #define LAYER_SERVER      "/layers/"
 #define LAYER_SERVER_PASS LAYER_SERVER "pass/"

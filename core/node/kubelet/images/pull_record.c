@@ -1,9 +1,9 @@
 /* See pull_record.h. */
 #include "node/kubelet/images/pull_record.h"
 
-#include "lib/port/crypto.h"
 #include "kube/registry/login.h"
 #include "kube/registry/reference.h"
+#include "lib/port/crypto.h"
 
 struct fields {
     struct str repository, hash, secret_uid;

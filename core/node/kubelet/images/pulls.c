@@ -4,11 +4,11 @@
  */
 #include "node/kubelet/images/pulls.h"
 
+#include "kube/registry/reference.h"
 #include "lib/base/str_buffer.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/images/credential_providers.h"
 #include "node/kubelet/images/layer_peers.h"
-#include "kube/registry/reference.h"
 
 enum { PULL_BYTES = 4 * 1024 * 1024, AUTH_BYTES = 48 * 1024 };
 

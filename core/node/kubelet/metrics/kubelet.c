@@ -1,7 +1,7 @@
 /* /metrics and /metrics/probes of the kubelet, under upstream's metric names. */
-#include "lib/base/limits.h"
 #include "kube/client/cache.h"
 #include "kube/machine_api/node_certificates.h"
+#include "lib/base/limits.h"
 #include "lib/codec/time.h"
 #include "node/kubelet/containers/container.h"
 #include "node/kubelet/context.h"

@@ -1,15 +1,15 @@
 /* See snapshot.h. Pods are looked up after the last response, so none needs a reference. */
 #include "node/kubelet/metrics/snapshot.h"
 
+#include "kube/volume/storage.h"
 #include "lib/base/limits.h"
+#include "lib/port/fd.h"
 #include "node/kubelet/containers/container.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/csi/csi.h"
 #include "node/kubelet/pod.h"
 #include "node/kubelet/pods.h"
 #include "node/kubelet/volumes/volumes.h"
-#include "lib/port/fd.h"
-#include "kube/volume/storage.h"
 
 enum { SHORTEST_S = 10 };
 #define SECOND_NS 1000000000LL

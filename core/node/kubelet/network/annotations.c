@@ -1,11 +1,11 @@
 /* A pod's network annotations (bandwidth, secondary networks) as CNI capability arguments. */
 #include "lib/base/limits.h"
 #include "lib/codec/quantity.h"
+#include "lib/port/rules.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/network/network.h"
 #include "node/kubelet/pod.h"
 #include "node/kubelet/status/events.h"
-#include "lib/port/rules.h"
 
 #define NETWORKS "machine.keelson.dev/networks"
 static const int64_t RATE_MIN = 1000, RATE_MAX = 1000000000000000; /* upstream's, in bit/s */

@@ -11,9 +11,9 @@
 
 #include "lib/base/map.h"
 #include "lib/loop/loop.h"
-#include "node/kubelet/network/fallback.h"
 #include "lib/port/route_probe.h"
 #include "lib/port/tunnel.h"
+#include "node/kubelet/network/fallback.h"
 
 struct fallback_target {
     const struct tunnel_end *self, *peer;

@@ -1,10 +1,10 @@
 /* See packet_probe.h. */
 #include "node/kubelet/network/packet_probe.h"
 
-#include "node/kubelet/context.h"
-#include "lib/port/crypto.h"
 #include "lib/net/dns.h"
 #include "lib/net/echo.h"
+#include "lib/port/crypto.h"
+#include "node/kubelet/context.h"
 
 enum { REQUEST_BYTES = 65536, RESPONSE_BYTES = 1232 };
 

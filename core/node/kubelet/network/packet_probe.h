@@ -4,8 +4,8 @@
 
 #include "lib/base/buf.h"
 #include "lib/loop/loop.h"
-#include "node/kubelet/types.h"
 #include "lib/port/check_socket.h"
+#include "node/kubelet/types.h"
 
 enum { PACKET_PROBE_TIMEOUT_MS = 1500 }; /* from when the socket is there */
 

@@ -9,19 +9,19 @@
  */
 #include "node/kubelet/network/path_checks.h"
 
+#include "kube/health/paths.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/condition.h"
-#include "kube/health/paths.h"
+#include "lib/net/dns.h"
+#include "lib/port/route_probe.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/network/network.h"
 #include "node/kubelet/network/packet_probe.h"
 #include "node/kubelet/network/path_message.h"
 #include "node/kubelet/network/routes.h"
 #include "node/kubelet/status/register.h"
-#include "lib/port/route_probe.h"
-#include "lib/net/dns.h"
 
 #define CANNOT_CHECK "the pod network cannot be checked: "
 

@@ -1,8 +1,8 @@
 /*
  * Checks with real packets that pods reach cluster DNS, the API's Service and other nodes' pods.
- * The packets come from the check namespace (lib/port/check_socket.h), which no NetworkPolicy selects.
- * From the host, a node checks its own pods, and a control plane node also the other kubelets.
- * Nodes with CNI plugins are not checked.
+ * The packets come from the check namespace (lib/port/check_socket.h), which no NetworkPolicy
+ * selects. From the host, a node checks its own pods, and a control plane node also the other
+ * kubelets. Nodes with CNI plugins are not checked.
  *
  *   path_targets.h  which paths      path_verdict.h  when a failure counts
  *   packet_probe.h  one exchange     path_message.h  how it is described

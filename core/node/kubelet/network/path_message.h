@@ -2,9 +2,9 @@
 #ifndef NODE_NETWORK_PATH_MESSAGE_H
 #define NODE_NETWORK_PATH_MESSAGE_H
 
+#include "lib/port/check_socket.h"
 #include "node/kubelet/network/path_targets.h"
 #include "node/kubelet/network/path_verdict.h"
-#include "lib/port/check_socket.h"
 
 const char *path_message_reason(const struct path_target *t);
 const char *path_message_source(const struct path_target *t); /* "pods" */

@@ -1,16 +1,16 @@
 /* See path_targets.h. */
 #include "node/kubelet/network/path_targets.h"
 
+#include "kube/health/paths.h"
 #include "lib/base/limits.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/condition.h"
-#include "kube/health/paths.h"
 #include "lib/ipc/disable.h"
+#include "lib/port/check_socket.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/network/network.h"
 #include "node/kubelet/network/routes.h"
 #include "node/kubelet/network/tunnel_offer.h"
-#include "lib/port/check_socket.h"
 
 #define INDEX "path-checks"
 

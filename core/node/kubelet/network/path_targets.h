@@ -1,8 +1,8 @@
 /*
  * Which paths a node checks: cluster DNS and the API's Service where Keelson provides them, its own
  * pod network, and its successors in the ring of Ready nodes that advertise an address
- * (kube/health/paths.h), by name. So each node is checked by as many peers as it checks, whatever the
- * size of the cluster.
+ * (kube/health/paths.h), by name. So each node is checked by as many peers as it checks, whatever
+ * the size of the cluster.
  */
 #ifndef NODE_NETWORK_PATH_TARGETS_H
 #define NODE_NETWORK_PATH_TARGETS_H

@@ -1,8 +1,8 @@
 /* See peers.h. */
 #include "node/kubelet/network/peers.h"
 
-#include "lib/base/limits.h"
 #include "kube/machine_api/cloud_provider.h"
+#include "lib/base/limits.h"
 #include "node/kubelet/context.h"
 
 enum { REPORTED_MAX = 8, LAST_RENEWAL = 8, KUBELET_PORT = 10250 };

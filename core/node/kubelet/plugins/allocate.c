@@ -6,9 +6,9 @@
  * A resource serves one pod at a time. What an init container had goes to the containers after it.
  * A pod waits for a plugin that is away, as all are after a boot, and keeps its devices.
  */
+#include "kube/dra/devices.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/quantity.h"
-#include "kube/dra/devices.h"
 #include "node/kubelet/containers/container.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/plugins/cdi.h"

@@ -1,9 +1,9 @@
 /* One gRPC call to a plugin. Calls are rare, so each connects again: no connection can be stale. */
 #include "lib/base/backoff.h"
+#include "lib/net/http/grpc_client.h"
+#include "lib/port/fd.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/plugins/plugins_int.h"
-#include "lib/port/fd.h"
-#include "lib/net/http/grpc_client.h"
 
 /* A plugin may make itself known a moment before it listens. */
 enum { CONNECT_TRIES = 7, CONNECT_FIRST_MS = 50 };

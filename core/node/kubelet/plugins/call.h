@@ -2,8 +2,8 @@
 #ifndef NODE_PLUGINS_CALL_H
 #define NODE_PLUGINS_CALL_H
 
-#include "node/kubelet/types.h"
 #include "lib/net/http/grpc_status.h"
+#include "node/kubelet/types.h"
 
 struct plugin_call;
 

@@ -3,9 +3,9 @@
 
 #include "lib/base/field.h"
 #include "lib/codec/yaml/yaml.h"
+#include "lib/port/device_node.h"
 #include "node/kubelet/plugins/plugins_int.h"
 #include "node/kubelet/volumes/volumes.h"
-#include "lib/port/device_node.h"
 
 static struct json *add_object(struct arena *a, struct json *to, const char *list)
 {

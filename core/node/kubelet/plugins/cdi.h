@@ -25,8 +25,9 @@ int cdi_expand_directories(struct arena *a, struct str listing, struct json *edi
 int cdi_resolve(struct arena *a, struct str files, const struct json *names, struct json *edits,
                 struct err *err) MUST_CHECK;
 
-/* root: a specification as node/kubelet/containers/spec.h has it. What a device node lacks is read from
- * the machine's. -E_UNSUPPORTED names an edit that cannot be carried out; -E_INVALID, -E_NOT_FOUND.
+/* root: a specification as node/kubelet/containers/spec.h has it. What a device node lacks is read
+ * from the machine's. -E_UNSUPPORTED names an edit that cannot be carried out; -E_INVALID,
+ * -E_NOT_FOUND.
  */
 int cdi_apply(struct arena *a, const struct json *edits, struct json *root,
               struct err *err) MUST_CHECK;

@@ -1,8 +1,8 @@
 /* The device allocation checkpoint, in memory and on disk. The format is in plugins_int.h. */
 #include "lib/base/log.h"
+#include "lib/port/file.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/plugins/plugins_int.h"
-#include "lib/port/file.h"
 
 enum { FILE_BYTES = 8 * 1024 * 1024, MEMORY_BYTES = 16 * FILE_BYTES };
 

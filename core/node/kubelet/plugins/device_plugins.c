@@ -6,18 +6,18 @@
  */
 #include <stdlib.h>
 
+#include "kube/dra/devices.h"
+#include "kube/quota/quota.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/quantity.h"
 #include "lib/codec/utf8.h"
-#include "kube/dra/devices.h"
 #include "node/kubelet/containers/container.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/plugins/plugins_int.h"
 #include "node/kubelet/pod.h"
 #include "node/kubelet/qos.h"
 #include "node/kubelet/status/register.h"
-#include "kube/quota/quota.h"
 
 enum { GRACE_MS = 5 * 60 * 1000, OPTIONS_S = 10, LIST_BYTES = 32 * 1024 * 1024 };
 

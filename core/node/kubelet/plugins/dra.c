@@ -7,8 +7,8 @@
  * Both calls are idempotent. A driver gets one at a time for a claim. What fails is tried again at
  * the next tick: a pod that failed for it would be replaced without end.
  */
-#include "lib/base/str_buffer.h"
 #include "kube/dra/devices.h"
+#include "lib/base/str_buffer.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/plugins/plugins_int.h"
 #include "node/kubelet/pod.h"

@@ -6,8 +6,8 @@
 #ifndef NODE_PLUGINS_DRA_HEALTH_H
 #define NODE_PLUGINS_DRA_HEALTH_H
 
-#include "lib/base/map.h"
 #include "kube/dra/devices.h"
+#include "lib/base/map.h"
 #include "node/kubelet/types.h"
 
 struct device_health {

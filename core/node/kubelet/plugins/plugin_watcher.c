@@ -10,11 +10,11 @@
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/names.h"
+#include "lib/port/fd.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/csi/csi.h"
 #include "node/kubelet/plugins/dra_health.h"
 #include "node/kubelet/plugins/plugins_int.h"
-#include "lib/port/fd.h"
 
 enum { RESPONSE_S = 10, WIPE_AFTER_MS = 30 * 1000, IDENTITY_BYTES = 80 };
 

@@ -1,5 +1,6 @@
 /* The plugin manager: the kubelet's sockets, and preparing and releasing a pod's devices. */
 #include "lib/base/log.h"
+#include "lib/port/fd.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/cri/cri.h"
 #include "node/kubelet/csi/csi.h"
@@ -8,7 +9,6 @@
 #include "node/kubelet/pod.h"
 #include "node/kubelet/pods.h"
 #include "node/kubelet/sandbox.h"
-#include "lib/port/fd.h"
 
 bool plugins_list_has(const struct json *strings, struct str wanted)
 {

@@ -7,10 +7,10 @@
 
 #include "lib/base/limits.h"
 #include "lib/base/map.h"
+#include "lib/net/http/grpc_server.h"
 #include "node/kubelet/plugins/call.h"
 #include "node/kubelet/plugins/plugins.h"
 #include "node/kubelet/plugins/proto.h"
-#include "lib/net/http/grpc_server.h"
 
 enum {
     PLUGINS_MAX = 256, /* resources of device plugins; sockets in the registry */

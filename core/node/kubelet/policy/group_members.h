@@ -5,8 +5,8 @@
 #ifndef NODE_POLICY_GROUP_MEMBERS_H
 #define NODE_POLICY_GROUP_MEMBERS_H
 
-#include "lib/base/map.h"
 #include "kube/client/cache.h"
+#include "lib/base/map.h"
 #include "lib/port/policy.h"
 
 struct members { /* all zero at first */

@@ -7,11 +7,12 @@
 
 #include <stdlib.h>
 
+#include "kube/machine_api/address_group.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
-#include "kube/machine_api/address_group.h"
 #include "lib/ipc/disable.h"
+#include "lib/net/pool_notes.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/network/network.h"
 #include "node/kubelet/pod.h"
@@ -20,7 +21,6 @@
 #include "node/kubelet/policy/proxy_sources.h"
 #include "node/kubelet/sandbox.h"
 #include "node/kubelet/status/events.h"
-#include "lib/net/pool_notes.h"
 
 enum { GATHER_MS = 10, GATHER_MAX_MS = 1000, GROUPS_PER_MS = 2, APART_MS = 100, RETRY_MS = 5000 };
 enum { REPEAT_EVENTS_MS = 30 * 60 * 1000 }; /* events last an hour */

@@ -1,8 +1,8 @@
 /*
  * NetworkPolicy enforcement for this node's pods. Pod selection is evaluated here, so that a pod
- * is isolated before it has an interface; peers come from AddressGroups (kube/machine_api/address_group.h).
- * Events on each pod say which policies isolate it and what they allow. A policy that cannot be
- * programmed fails closed.
+ * is isolated before it has an interface; peers come from AddressGroups
+ * (kube/machine_api/address_group.h). Events on each pod say which policies isolate it and what
+ * they allow. A policy that cannot be programmed fails closed.
  */
 #ifndef NODE_POLICY_POLICIES_H
 #define NODE_POLICY_POLICIES_H

@@ -1,11 +1,11 @@
 /* See proxy_sources.h. */
 #include "node/kubelet/policy/proxy_sources.h"
 
-#include "lib/base/limits.h"
 #include "kube/machine_api/cloud_provider.h"
+#include "lib/base/limits.h"
+#include "lib/port/policy.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/network/routes.h"
-#include "lib/port/policy.h"
 
 enum { KEY_BYTES = 17 }; /* the family and the address */
 

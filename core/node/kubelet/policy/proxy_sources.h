@@ -6,8 +6,8 @@
 #ifndef NODE_POLICY_PROXY_SOURCES_H
 #define NODE_POLICY_PROXY_SOURCES_H
 
-#include "lib/base/map.h"
 #include "kube/client/cache.h"
+#include "lib/base/map.h"
 #include "node/kubelet/types.h"
 
 struct proxy_sources { /* the caller sets the first three, and zeroes the rest */

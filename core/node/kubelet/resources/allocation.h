@@ -2,9 +2,9 @@
 #ifndef NODE_RESOURCES_ALLOCATION_H
 #define NODE_RESOURCES_ALLOCATION_H
 
+#include "lib/port/machine_layout.h"
 #include "node/kubelet/qos.h"
 #include "node/kubelet/types.h"
-#include "lib/port/machine_layout.h"
 
 struct pod_requests {
     int64_t cpu_milli, memory_bytes, storage_bytes, huge_bytes[MEMORY_KINDS];

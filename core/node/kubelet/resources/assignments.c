@@ -2,9 +2,9 @@
 #include "node/kubelet/resources/assignments.h"
 
 #include "lib/base/limits.h"
+#include "lib/port/file.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/resources/numa.h"
-#include "lib/port/file.h"
 
 enum { FILE_BYTES = 1 << 20 };
 static const char file_name[] = "placement.json";

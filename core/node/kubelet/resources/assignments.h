@@ -9,8 +9,8 @@
 #define NODE_RESOURCES_ASSIGNMENTS_H
 
 #include "lib/base/list.h"
-#include "node/kubelet/types.h"
 #include "lib/port/machine_layout.h"
+#include "node/kubelet/types.h"
 
 struct assignment {
     struct list link;

@@ -3,13 +3,13 @@
 
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
+#include "lib/port/image_store.h"
 #include "node/kubelet/containers/container.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/pod.h"
 #include "node/kubelet/status/events.h"
 #include "node/kubelet/status/register.h"
 #include "node/kubelet/volumes/deleted.h"
-#include "lib/port/image_store.h"
 
 enum { PERIOD_MS = 5 * 60 * 1000, MIN_AGE_MS = 2 * 60 * 1000 };
 

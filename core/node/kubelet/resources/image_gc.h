@@ -5,8 +5,8 @@
 #ifndef NODE_RESOURCES_IMAGE_GC_H
 #define NODE_RESOURCES_IMAGE_GC_H
 
-#include "node/kubelet/types.h"
 #include "lib/port/machine_usage.h"
+#include "node/kubelet/types.h"
 
 enum { IMAGE_GC_HIGH_PERCENT = 85, IMAGE_GC_LOW_PERCENT = 80 }; /* by default */
 

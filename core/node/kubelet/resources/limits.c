@@ -1,9 +1,9 @@
 /* See limits.h; KEP-2570 for memory, KEP-2400 for swap. */
 #include "node/kubelet/resources/limits.h"
 
+#include "kube/health/settings.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
-#include "kube/health/settings.h"
 #include "node/kubelet/admit.h"
 #include "node/kubelet/containers/container.h"
 #include "node/kubelet/context.h"

@@ -2,8 +2,8 @@
 #ifndef NODE_RESOURCES_MACHINE_H
 #define NODE_RESOURCES_MACHINE_H
 
-#include "node/kubelet/types.h"
 #include "lib/port/machine_usage.h"
+#include "node/kubelet/types.h"
 
 struct machine_reading {
     struct machine_usage usage;

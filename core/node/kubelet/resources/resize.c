@@ -1,6 +1,7 @@
 /* See resize.h. */
 #include "node/kubelet/resources/resize.h"
 
+#include "kube/quota/quota.h"
 #include "lib/base/limits.h"
 #include "node/kubelet/admit.h"
 #include "node/kubelet/containers/container.h"
@@ -11,7 +12,6 @@
 #include "node/kubelet/resources/limits.h"
 #include "node/kubelet/resources/topology_manager.h"
 #include "node/kubelet/status/events.h"
-#include "kube/quota/quota.h"
 
 enum { AGAIN_MS = 5 * 1000 };
 

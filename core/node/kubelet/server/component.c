@@ -1,7 +1,7 @@
 /* Endpoints that describe the kubelet's process: /healthz, /metrics/slis, /statusz and /flagz. */
+#include "lib/net/zpages.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/server/server_int.h"
-#include "lib/net/zpages.h"
 
 /* The kubelet has one event loop, so a response shows that all of these work. */
 static void observe_health(struct server *s)

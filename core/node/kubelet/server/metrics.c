@@ -43,7 +43,8 @@ static struct str param(struct request *q, const char *name)
     return url_query_get(&q->query, name);
 }
 
-/* More members of a list, for the API server's usage history (controlplane/api/metrics/usage_sample.h). */
+/* More members of a list, for the API server's usage history
+ * (controlplane/api/metrics/usage_sample.h). */
 static void write_machine(struct snapshot *s, struct buf *out)
 {
     const struct machine_usage *u = &s->machine.usage;

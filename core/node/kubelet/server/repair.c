@@ -6,11 +6,11 @@
 #include "lib/port/repair.h"
 
 #include "lib/base/log.h"
+#include "lib/port/fd.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/server/repair_int.h"
 #include "node/kubelet/volumes/deleted.h"
 #include "node/kubelet/volumes/volume_copy.h"
-#include "lib/port/fd.h"
 
 enum { ARENA_MAX_BYTES = 1024 * 1024, FIRST_MAX_BYTES = 8 * 1024 * 1024 };
 

@@ -1,9 +1,9 @@
 /* The repair actions that need the runtime's list of images. See repair_int.h. */
+#include "kube/volume/data_disks.h"
 #include "lib/base/limits.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/server/repair_int.h"
 #include "node/kubelet/status/register.h"
-#include "kube/volume/data_disks.h"
 
 #define ID_PREFIX "sha256:"
 

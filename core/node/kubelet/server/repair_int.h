@@ -2,8 +2,8 @@
 #ifndef NODE_SERVER_REPAIR_INT_H
 #define NODE_SERVER_REPAIR_INT_H
 
-#include "node/kubelet/server/server_int.h"
 #include "lib/net/http/body_pipe.h"
+#include "node/kubelet/server/server_int.h"
 
 /* An action has one call to the runtime or one operation pending until it calls repair_end, so a
  * repair outlives a client that goes away. Only the wait for a copy ends with the client. */

@@ -5,8 +5,11 @@
  * The second exchanges the directories if that succeeded, and removes what is left. No pod gets the
  * volume in the meantime.
  */
+#include "kube/volume/storage.h"
+#include "kube/volume/volume_copy.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
+#include "lib/port/data_disk.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/pod.h"
 #include "node/kubelet/server/repair_int.h"
@@ -16,9 +19,6 @@
 #include "node/kubelet/volumes/volume_jobs.h"
 #include "node/kubelet/volumes/volume_keys.h"
 #include "node/kubelet/volumes/volume_users.h"
-#include "lib/port/data_disk.h"
-#include "kube/volume/storage.h"
-#include "kube/volume/volume_copy.h"
 
 /* A pod that has not terminated and has the volume with the request's path, or NULL. */
 static const struct pod *user_of(const struct repair *r)

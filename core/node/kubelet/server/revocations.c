@@ -3,10 +3,10 @@
 
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
-#include "node/kubelet/context.h"
-#include "node/kubelet/server/server_int.h"
 #include "lib/port/credentials.h"
 #include "lib/port/file.h"
+#include "node/kubelet/context.h"
+#include "node/kubelet/server/server_int.h"
 
 enum { RETRY_MS = 5000 };
 

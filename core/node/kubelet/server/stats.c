@@ -1,11 +1,11 @@
 /* The kubelet's read-only endpoints: health, pods, configz, stats and metrics. */
 #include "lib/base/limits.h"
+#include "lib/net/zpages.h"
 #include "node/kubelet/containers/container.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/metrics/snapshot.h"
 #include "node/kubelet/pod.h"
 #include "node/kubelet/server/server_int.h"
-#include "lib/net/zpages.h"
 
 static bool put_pod(void *ctx, struct object *o)
 {

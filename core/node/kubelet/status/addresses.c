@@ -1,4 +1,5 @@
-/* Follows the machine's addresses while the kubelet runs: see node_set_addresses in node/kubelet/node.h. */
+/* Follows the machine's addresses while the kubelet runs: see node_set_addresses in
+ * node/kubelet/node.h. */
 #include "lib/base/assert.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/status/register.h"

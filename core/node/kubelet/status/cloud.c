@@ -1,8 +1,8 @@
 /* See cloud.h. */
 #include "node/kubelet/status/cloud.h"
 
-#include "lib/base/limits.h"
 #include "kube/machine_api/cloud_provider.h"
+#include "lib/base/limits.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/status/events.h"
 

@@ -3,8 +3,8 @@
 #ifndef NODE_STATUS_HOST_FEATURES_H
 #define NODE_STATUS_HOST_FEATURES_H
 
-#include "node/kubelet/types.h"
 #include "lib/port/host_feature.h"
+#include "node/kubelet/types.h"
 
 struct host_findings { /* starts zeroed */
     char *text;        /* NULL until the runtime has reported */

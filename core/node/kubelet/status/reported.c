@@ -1,10 +1,10 @@
 /* See reported.h. */
 #include "node/kubelet/status/reported.h"
 
-#include "lib/base/limits.h"
-#include "lib/codec/condition.h"
 #include "kube/health/node.h"
 #include "kube/health/workloads.h"
+#include "lib/base/limits.h"
+#include "lib/codec/condition.h"
 #include "node/kubelet/admit.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/pod.h"

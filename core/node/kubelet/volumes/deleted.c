@@ -1,12 +1,12 @@
 /* Which deleted volumes stay, and which go. See deleted.h. */
 #include "node/kubelet/volumes/deleted.h"
 
-#include "lib/base/limits.h"
-#include "node/kubelet/volumes/deleted_int.h"
 #include "kube/volume/data_disks.h"
 #include "kube/volume/deleted_volumes.h"
 #include "kube/volume/storage.h"
 #include "kube/volume/volume_encryption.h"
+#include "lib/base/limits.h"
+#include "node/kubelet/volumes/deleted_int.h"
 
 /* ---- disks ---- */
 

@@ -13,8 +13,8 @@
 #ifndef NODE_VOLUMES_DELETED_H
 #define NODE_VOLUMES_DELETED_H
 
-#include "node/kubelet/types.h"
 #include "lib/port/disk_space.h"
+#include "node/kubelet/types.h"
 
 enum { DELETED_VOLUMES_KEPT_S = 24 * 3600, DELETED_VOLUMES_MAX = 200 };
 

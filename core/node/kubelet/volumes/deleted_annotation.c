@@ -1,9 +1,9 @@
 /* Lists the deleted volumes on the Node. See kube/volume/deleted_volumes.h. */
+#include "kube/volume/deleted_volumes.h"
+#include "kube/volume/storage.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "node/kubelet/volumes/deleted_int.h"
-#include "kube/volume/deleted_volumes.h"
-#include "kube/volume/storage.h"
 
 enum { CALL_TIMEOUT_MS = 10 * 1000 };
 

@@ -3,10 +3,10 @@
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/codec/time.h"
+#include "lib/port/fd.h"
 #include "node/kubelet/status/events.h"
 #include "node/kubelet/volumes/deleted_int.h"
 #include "node/kubelet/volumes/volume_space.h"
-#include "lib/port/fd.h"
 
 #define AGE_MEMBER "keptSeconds" /* in the record on the disk */
 

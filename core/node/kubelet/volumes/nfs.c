@@ -13,6 +13,7 @@
 #include "lib/base/field.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
+#include "lib/port/volume_dir.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/plugins/plugins.h"
 #include "node/kubelet/pod.h"
@@ -20,7 +21,6 @@
 #include "node/kubelet/status/events.h"
 #include "node/kubelet/volumes/nfs_mount.h"
 #include "node/kubelet/volumes/volumes_int.h"
-#include "lib/port/volume_dir.h"
 
 #define PLUGIN_DIR "/volumes/kubernetes.io~nfs/"
 

@@ -6,11 +6,11 @@
 #include <stdlib.h>
 
 #include "lib/base/str_buffer.h"
-#include "node/kubelet/context.h"
-#include "node/kubelet/volumes/nfs_options.h"
+#include "lib/net/dial.h"
 #include "lib/port/file.h"
 #include "lib/port/volume_dir.h"
-#include "lib/net/dial.h"
+#include "node/kubelet/context.h"
+#include "node/kubelet/volumes/nfs_options.h"
 
 enum { CONNECT_MS = 10 * 1000, MOUNT_MS = 30 * 1000 };
 enum { SERVER_MAX_BYTES = 253, EXPORT_MAX_BYTES = 1024, MESSAGE_BYTES = 1024 };

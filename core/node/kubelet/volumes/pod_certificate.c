@@ -12,13 +12,13 @@
 #include "lib/base/limits.h"
 #include "lib/codec/pem.h"
 #include "lib/codec/time.h"
+#include "lib/port/pod_key.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/pod.h"
 #include "node/kubelet/pods.h"
 #include "node/kubelet/status/events.h"
 #include "node/kubelet/volumes/sources.h"
 #include "node/kubelet/volumes/volumes_int.h"
-#include "lib/port/pod_key.h"
 
 enum {
     RETRY_FIRST_MS = 1000,

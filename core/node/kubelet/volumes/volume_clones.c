@@ -2,6 +2,8 @@
  * Fills the volumes of this node that have the annotation STORAGE_CLONE_OF, and then removes it.
  * Until that is seen, the work is repeated with a back-off: a clone that exists is left as it is.
  */
+#include "kube/volume/storage.h"
+#include "kube/volume/volume_copy.h"
 #include "lib/base/backoff.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
@@ -11,8 +13,6 @@
 #include "node/kubelet/volumes/disks.h"
 #include "node/kubelet/volumes/volume_copy_int.h"
 #include "node/kubelet/volumes/volume_keys.h"
-#include "kube/volume/storage.h"
-#include "kube/volume/volume_copy.h"
 
 #define BY_SOURCE "clone-of"
 

@@ -8,8 +8,10 @@
  * A live clone skips the pause. If all volumes are read live, the copy is ready at once.
  */
 #include "kube/volume/volume_copy.h"
+#include "kube/volume/storage.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
+#include "lib/port/crypto.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/pod.h"
 #include "node/kubelet/volumes/disks.h"
@@ -17,8 +19,6 @@
 #include "node/kubelet/volumes/volume_keys.h"
 #include "node/kubelet/volumes/volume_space.h"
 #include "node/kubelet/volumes/volumes.h"
-#include "lib/port/crypto.h"
-#include "kube/volume/storage.h"
 
 enum { RETRY_MS = 500 };
 

@@ -3,12 +3,12 @@
  * a copy on it has ended. A copy borrows space that volumes and pods may need, so it is given up
  * when half of the disk's margin is gone: on the system disk, that is before any eviction.
  */
+#include "kube/volume/data_disks.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/volumes/volume_copy_int.h"
 #include "node/kubelet/volumes/volume_space.h"
-#include "kube/volume/data_disks.h"
 
 enum { SWEEP_AGAIN_MS = 10 * 1000, SPACE_CHECK_MS = 1000 };
 

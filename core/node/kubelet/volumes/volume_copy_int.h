@@ -2,11 +2,11 @@
 #ifndef NODE_VOLUMES_VOLUME_COPY_INT_H
 #define NODE_VOLUMES_VOLUME_COPY_INT_H
 
-#include "lib/base/map.h"
 #include "kube/client/cache.h"
+#include "lib/base/map.h"
+#include "lib/port/volume_copy_call.h"
 #include "node/kubelet/volumes/volume_copy.h"
 #include "node/kubelet/volumes/volume_users.h"
-#include "lib/port/volume_copy_call.h"
 
 enum copy_state {
     COPY_QUEUED,

@@ -4,9 +4,9 @@
  * The repository is opened first, so that no pod is frozen for a target that is away. The snapshots
  * are committed last, because a copy can be removed while restic reads it.
  */
+#include "kube/volume/volume_backup.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/volumes/volume_jobs_int.h"
-#include "kube/volume/volume_backup.h"
 
 static const struct json *claims_of(const struct volume_job *j)
 {

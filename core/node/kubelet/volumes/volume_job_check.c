@@ -1,8 +1,8 @@
 /* The check whether a volume of a restored cluster still has its directory. See volume_jobs.h. */
+#include "kube/volume/storage.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/volumes/volume_jobs_int.h"
 #include "node/kubelet/volumes/volume_keys.h"
-#include "kube/volume/storage.h"
 
 /* Behind any other error, such as an absent data disk, the data may still exist. */
 static void opened(void *ctx, const struct runtime_result *r)

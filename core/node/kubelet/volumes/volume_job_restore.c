@@ -1,4 +1,6 @@
 /* The restore of a volume, or of a part of it. See volume_jobs.h. */
+#include "kube/volume/storage.h"
+#include "kube/volume/volume_backup.h"
 #include "lib/base/limits.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/pod.h"
@@ -7,8 +9,6 @@
 #include "node/kubelet/volumes/volume_jobs_int.h"
 #include "node/kubelet/volumes/volume_keys.h"
 #include "node/kubelet/volumes/volumes_int.h"
-#include "kube/volume/storage.h"
-#include "kube/volume/volume_backup.h"
 
 /* A running pod's claims may not have been looked up yet, as after a restart of this process. A pod
  * that waits for this restore, or for a lost directory, does not count. */

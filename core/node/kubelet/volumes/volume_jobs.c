@@ -1,6 +1,8 @@
 /* See volume_jobs.h. This file chooses the next job, fetches it, and reports its results. */
 #include "node/kubelet/volumes/volume_jobs_int.h"
 
+#include "kube/volume/data_disks.h"
+#include "kube/volume/volume_backup.h"
 #include "lib/base/backoff.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
@@ -8,8 +10,6 @@
 #include "node/kubelet/context.h"
 #include "node/kubelet/volumes/disks.h"
 #include "node/kubelet/volumes/volume_space.h"
-#include "kube/volume/data_disks.h"
-#include "kube/volume/volume_backup.h"
 
 enum {
     POLL_MS = 2000,

@@ -1,6 +1,6 @@
 /*
- * The node's part of volume backups and restores (kube/volume/volume_backup.h). It runs one job at a
- * time, backups last, and repeats one that failed after a growing pause.
+ * The node's part of volume backups and restores (kube/volume/volume_backup.h). It runs one job at
+ * a time, backups last, and repeats one that failed after a growing pause.
  *
  *   backup    open the repository -> copy the volumes that share a pod (volume_copy.h)
  *             -> back up each -> commit the snapshots -> report

@@ -3,9 +3,9 @@
 #define NODE_VOLUMES_VOLUME_JOBS_INT_H
 
 #include "kube/client/client.h"
+#include "lib/port/machine_operation.h"
 #include "node/kubelet/volumes/volume_copy.h"
 #include "node/kubelet/volumes/volume_jobs.h"
-#include "lib/port/machine_operation.h"
 
 struct volume_job {
     struct volume_jobs *all;

@@ -1,15 +1,15 @@
 /* See volume_keys.h. */
 #include "node/kubelet/volumes/volume_keys.h"
 
+#include "kube/volume/storage.h"
+#include "kube/volume/volume_encryption.h"
 #include "lib/base/backoff.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
+#include "lib/port/data_disk.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/status/events.h"
 #include "node/kubelet/volumes/disks.h"
-#include "lib/port/data_disk.h"
-#include "kube/volume/storage.h"
-#include "kube/volume/volume_encryption.h"
 
 enum {
     RETRY_MIN_MS = 2000,

@@ -6,9 +6,9 @@
 #ifndef NODE_VOLUMES_VOLUME_PLUGIN_H
 #define NODE_VOLUMES_VOLUME_PLUGIN_H
 
+#include "kube/client/cache.h"
 #include "lib/base/backoff.h"
 #include "lib/base/map.h"
-#include "kube/client/cache.h"
 #include "node/kubelet/volumes/volumes.h"
 
 enum volume_state {

@@ -1,21 +1,21 @@
 /* See volume_space.h. */
 #include "node/kubelet/volumes/volume_space.h"
 
+#include "kube/health/node.h"
+#include "kube/health/pressure.h"
+#include "kube/volume/data_disks.h"
+#include "kube/volume/storage.h"
+#include "kube/volume/volume_capacity.h"
 #include "lib/base/field.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
-#include "kube/health/node.h"
-#include "kube/health/pressure.h"
 #include "node/kubelet/admit.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/resources/allocation.h"
 #include "node/kubelet/status/events.h"
 #include "node/kubelet/status/register.h"
 #include "node/kubelet/volumes/deleted.h"
-#include "kube/volume/data_disks.h"
-#include "kube/volume/storage.h"
-#include "kube/volume/volume_capacity.h"
 
 enum { MIB = 1 << 20, HOST_SHARE_OF_MARGIN = 4, CALL_TIMEOUT_MS = 10 * 1000, MESSAGE_BYTES = 512 };
 enum { SLOW_PAUSE_MS = 30 * 1000, PAUSE_PER_SLOW_MS = 300 };

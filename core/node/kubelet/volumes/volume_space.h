@@ -1,17 +1,17 @@
 /*
  * Divides the node's disks. Local volumes are granted only what could be filled without eviction:
  * what is free or in volumes already, less the eviction threshold, a margin for the node's own
- * files to grow, and the pods' requests (kube/volume/volume_capacity.h). The appliance's hostPaths get
- * what is left after the grants (lib/port/disk_space.h). Deleted volumes (deleted.h) count as free,
- * and are purged once their space is granted.
+ * files to grow, and the pods' requests (kube/volume/volume_capacity.h). The appliance's hostPaths
+ * get what is left after the grants (lib/port/disk_space.h). Deleted volumes (deleted.h) count as
+ * free, and are purged once their space is granted.
  */
 #ifndef NODE_VOLUMES_VOLUME_SPACE_H
 #define NODE_VOLUMES_VOLUME_SPACE_H
 
 #include "kube/client/cache.h"
-#include "node/kubelet/types.h"
 #include "lib/port/disk_space.h"
 #include "lib/port/machine_usage.h"
+#include "node/kubelet/types.h"
 
 /* The margin is the smaller of these. hostPaths may always use a part of it. */
 enum { VOLUME_SPACE_MARGIN_PERCENT = 5, VOLUME_SPACE_MARGIN_MAX_BYTES = 1 << 30 };

@@ -1,10 +1,10 @@
 /* See volume_users.h. */
 #include "node/kubelet/volumes/volume_users.h"
 
+#include "kube/volume/storage.h"
 #include "lib/base/limits.h"
 #include "node/kubelet/pod.h"
 #include "node/kubelet/volumes/volumes.h"
-#include "kube/volume/storage.h"
 
 static bool mounts(const struct pod *p, struct str path)
 {

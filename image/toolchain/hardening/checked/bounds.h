@@ -1,7 +1,7 @@
 /*
- * _FORTIFY_SOURCE for musl, which ignores it. image/libraries/deps.mk includes each header of this directory
- * at the end of musl's header of the same name. A call that would pass the end of an object whose
- * size the compiler knows, at compile time or at run time, stops the process.
+ * _FORTIFY_SOURCE for musl, which ignores it. image/libraries/deps.mk includes each header of this
+ * directory at the end of musl's header of the same name. A call that would pass the end of an
+ * object whose size the compiler knows, at compile time or at run time, stops the process.
  */
 #ifndef CHECKED_BOUNDS_H
 #define CHECKED_BOUNDS_H

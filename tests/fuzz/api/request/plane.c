@@ -1,13 +1,13 @@
 /* See plane.h. */
 #include "tests/fuzz/api/request/plane.h"
 
-#include "lib/base/log.h"
-#include "machine/config/config_layers.h"
 #include "controlplane/controllers/ctl.h"
 #include "controlplane/scheduler/sched.h"
 #include "controlplane/store/format.h"
-#include "tests/unit/lib/codec/zone_files.h"
+#include "lib/base/log.h"
+#include "machine/config/config_layers.h"
 #include "tests/unit/controlplane/store/sim_disk.h"
+#include "tests/unit/lib/codec/zone_files.h"
 
 enum { WRITES_MAX = 100, TURNS_MAX = 10000 };
 /* Leaves room for a few dozen pods. One turn of the loop could otherwise create thousands. */

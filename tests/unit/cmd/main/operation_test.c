@@ -9,10 +9,10 @@
 #include "tests/lib/tree.h"
 
 #include "drivers/loop/epoll.h"
-#include "machine/init/supervisor_int.h"
 #include "kernel-glue/boot/spawn.h"
 #include "lib/ipc/machine_report.h"
 #include "lib/port/file.h"
+#include "machine/init/supervisor_int.h"
 
 static struct supervisor sup;
 static struct role_env env;

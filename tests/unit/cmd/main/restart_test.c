@@ -7,10 +7,10 @@
 #include "tests/lib/tree.h"
 
 #include "drivers/loop/epoll.h"
-#include "machine/init/supervisor.h"
 #include "kernel-glue/boot/spawn.h"
 #include "lib/ipc/machine_report.h"
 #include "lib/ipc/role_exit.h"
+#include "machine/init/supervisor.h"
 
 static struct supervisor sup;
 static struct supervised *const role = &sup.roles[ROLE_LEASE];

@@ -11,10 +11,10 @@
 #include "tests/lib/tree.h"
 
 #include "drivers/loop/epoll.h"
-#include "machine/init/supervisor_int.h"
 #include "kernel-glue/boot/spawn.h"
 #include "lib/ipc/machine_report.h"
 #include "lib/port/file.h"
+#include "machine/init/supervisor_int.h"
 #include "tests/lib/waiting.h"
 #define NEED_CONTAINERS HOST_NEED_CONTAINERS /* lib/ipc/role.h has that name too */
 #include "tests/lib/needs.h"

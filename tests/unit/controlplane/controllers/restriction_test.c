@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "lib/base/limits.h"
 #include "controlplane/controllers/ingress/restriction.h"
+#include "lib/base/limits.h"
 
 #define TRAEFIK "traefik.ingress.kubernetes.io/"
 #define ALB     "alb.ingress.kubernetes.io/"

@@ -1,9 +1,9 @@
 /* The baseline of the node n, and the verdict on its workloads. */
 #include "objects_fixture.h"
 
-#include "lib/base/version.h"
 #include "controlplane/controllers/objects/graph.h"
 #include "controlplane/controllers/trial/trial.h"
+#include "lib/base/version.h"
 
 #define MACHINES "/apis/machine.keelson.dev/v1alpha1/nodemachines"
 #define MEMBERS  "/apis/machine.keelson.dev/v1alpha1/members"

@@ -1,9 +1,9 @@
 /* The cost of one change to all controllers, in a cluster and in one ten times its size, all in one
  * namespace. Work is counted in steps and bytes (tests/lib/steps.h). */
-#include "tests/unit/kube/client/echo.h"
 #include "controlplane/controllers/batch/job.h"
 #include "controlplane/controllers/objects/serving.h"
 #include "kube/volume/attachment.h"
+#include "tests/unit/kube/client/echo.h"
 #include "unit_fixture.h"
 
 enum { SMALL = 20, WAIT_MS = 100, PODS_AN_APP = 10 };

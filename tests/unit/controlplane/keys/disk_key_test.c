@@ -9,8 +9,8 @@
 
 #include <cmocka.h>
 
-#include "kernel-glue/abi/path.h"
 #include "controlplane/keys/disk_passphrase.h"
+#include "kernel-glue/abi/path.h"
 #include "lib/port/file.h"
 
 #define KEY_TEXT "-----BEGIN EC PRIVATE KEY-----\nsecret\n"

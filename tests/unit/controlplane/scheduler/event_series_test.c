@@ -7,8 +7,8 @@
 
 #include <cmocka.h>
 
-#include "tests/unit/kube/client/script.h"
 #include "controlplane/scheduler/report.h"
+#include "tests/unit/kube/client/script.h"
 
 static void repetitions_are_written_at_once_and_then_every_half_hour(void **state)
 {

@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "lib/base/str_buffer.h"
 #include "controlplane/scheduler/queue.h"
+#include "lib/base/str_buffer.h"
 
 enum { BACKLOG = 1000 };
 

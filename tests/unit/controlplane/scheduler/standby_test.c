@@ -7,9 +7,9 @@
 
 #include <cmocka.h>
 
-#include "tests/unit/kube/client/script.h"
-#include "lib/base/prng.h"
 #include "controlplane/scheduler/sched.h"
+#include "lib/base/prng.h"
+#include "tests/unit/kube/client/script.h"
 
 #define PODS_PATH  "/api/v1/pods?"
 #define NODES_PATH "/api/v1/nodes?"

@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
-#include "tests/unit/kube/client/echo.h"
 #include "controlplane/scheduler/sched.h"
+#include "tests/unit/kube/client/echo.h"
 
 enum { SMALL = 600, RARE = 12 }; /* rare: nodes with a label, a device, a fast disk, and no pod */
 

@@ -8,9 +8,9 @@
 
 #include <cmocka.h>
 
+#include "controlplane/store/format.h"
 #include "lib/release/version.h"
 #include "sim_node.h"
-#include "controlplane/store/format.h"
 
 static void raise_to(struct sim_node *node, uint32_t format)
 {

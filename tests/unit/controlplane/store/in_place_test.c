@@ -7,10 +7,10 @@
 
 #include <cmocka.h>
 
-#include "lib/base/mem.h"
-#include "in_place_cases.h"
-#include "sim_node.h"
 #include "controlplane/store/backup/in_place.h"
+#include "in_place_cases.h"
+#include "lib/base/mem.h"
+#include "sim_node.h"
 
 #define MACHINE     "/machine.keelson.dev/"
 #define KUBE_SYSTEM "/core/namespaces/kube-system"

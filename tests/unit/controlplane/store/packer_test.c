@@ -9,11 +9,11 @@
 #include <cmocka.h>
 
 #include "backup_fixture.h"
-#include "lib/base/arena.h"
-#include "lib/base/prng.h"
 #include "controlplane/store/delta.h"
 #include "controlplane/store/store_int.h"
 #include "controlplane/store/value.h"
+#include "lib/base/arena.h"
+#include "lib/base/prng.h"
 
 enum { KEYS = 40, TEMPLATE_BYTES = 3000, TEXT_ROOM = DELTA_TEXT_MAX + 64 };
 

@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
-#include "sim_node.h"
 #include "controlplane/store/format.h"
+#include "sim_node.h"
 
 enum { KIB = 1024, OBJECTS = 20, VALUE_BYTES = 1500, UPDATE_BYTES = 30 * KIB };
 

@@ -6,10 +6,10 @@
 
 #include <cmocka.h>
 
-#include "lib/base/str_buffer.h"
-#include "sim_node.h"
 #include "controlplane/store/holder.h"
 #include "controlplane/store/shares.h"
+#include "lib/base/str_buffer.h"
+#include "sim_node.h"
 
 enum { KIB = 1024, QUOTA = 1024 * KIB, SHARE = QUOTA / 16 * 15, SIZE = 2000 };
 

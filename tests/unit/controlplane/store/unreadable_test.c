@@ -6,11 +6,11 @@
 
 #include <cmocka.h>
 
-#include "lib/base/str_buffer.h"
-#include "sim_node.h"
 #include "controlplane/store/crc32c.h"
 #include "controlplane/store/disk/format.h"
 #include "controlplane/store/disk/journal_int.h"
+#include "lib/base/str_buffer.h"
+#include "sim_node.h"
 
 enum { KEYS = 120 };
 

@@ -7,8 +7,8 @@
 
 #include <cmocka.h>
 
-#include "lib/base/str_buffer.h"
 #include "kube/client/event_recorder.h"
+#include "lib/base/str_buffer.h"
 #include "script.h"
 
 #define EVENTS "/api/v1/namespaces/ns/events"

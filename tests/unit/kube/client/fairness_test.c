@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "lib/base/str_buffer.h"
 #include "kube/client/controller.h"
+#include "lib/base/str_buffer.h"
 #include "script.h"
 
 static struct script s;

@@ -6,9 +6,9 @@
 
 #include <cmocka.h>
 
-#include "lib/base/prng.h"
-#include "kube/client/free_volumes.h"
 #include "echo.h"
+#include "kube/client/free_volumes.h"
+#include "lib/base/prng.h"
 
 enum { VOLUMES = 150, ROUNDS = 1500, ANY = 3 };
 

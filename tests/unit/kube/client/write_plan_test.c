@@ -6,9 +6,9 @@
 
 #include <cmocka.h>
 
+#include "kube/client/plan_int.h"
 #include "lib/base/limits.h"
 #include "lib/base/mem.h"
-#include "kube/client/plan_int.h"
 
 static void no_memory_for_a_path_fails_the_plan(void **state)
 {

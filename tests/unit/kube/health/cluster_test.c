@@ -1,10 +1,10 @@
 /* Which states of a cluster are problems, and which are notes. */
 #include "kube/health/cluster.h"
 
-#include "lib/codec/time.h"
 #include "kube/health/expiry.h"
 #include "kube/machine_api/node_certificates.h"
 #include "kube/volume/volume_backup.h"
+#include "lib/codec/time.h"
 #include "tests/unit/kube/health/fixture.h"
 
 #define JUNE(day) "'2030-06-" day "T00:00:00Z'"

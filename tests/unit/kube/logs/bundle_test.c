@@ -6,10 +6,10 @@
 
 #include <cmocka.h>
 
-#include "lib/codec/archive/decompress.h"
-#include "lib/codec/archive/tar.h"
 #include "kube/logs/bundle.h"
 #include "kube/logs/redact.h"
+#include "lib/codec/archive/decompress.h"
+#include "lib/codec/archive/tar.h"
 
 static void credentials_are_removed_and_other_text_stays(void **state)
 {

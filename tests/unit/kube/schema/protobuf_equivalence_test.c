@@ -10,9 +10,9 @@
 
 #include <cmocka.h>
 
-#include "lib/base/prng.h"
 #include "kube/schema/protobuf/protobuf.h"
 #include "kube/schema/protobuf/protobuf_int.h"
+#include "lib/base/prng.h"
 
 enum { SEEDS = 12, SCHEMA_DEPTH_MAX = 2, MEMORY_BYTES = 256 << 20 };
 

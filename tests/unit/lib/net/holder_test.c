@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "lib/port/net.h"
 #include "lib/net/holder.h"
+#include "lib/port/net.h"
 
 static void only_global_ipv6_addresses_count_by_network(void **state)
 {

@@ -7,8 +7,8 @@
 
 #include "tests/lib/tree.h"
 
-#include "tests/unit/kube/client/script.h"
 #include "machine/agent/parts.h"
+#include "tests/unit/kube/client/script.h"
 
 struct machine_agent {
     struct script script;

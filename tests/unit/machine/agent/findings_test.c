@@ -5,8 +5,8 @@
 #include <unistd.h>
 
 #include "kube/health/findings.h"
-#include "machine/agent/findings.h"
 #include "lib/port/file.h"
+#include "machine/agent/findings.h"
 
 enum { MINUTE_MS = 60 * 1000 };
 

@@ -4,9 +4,9 @@
 
 #include "fake_agent.h"
 
-#include "machine/agent/reset.h"
-#include "lib/port/file.h"
 #include "kube/machine_api/machine_power.h"
+#include "lib/port/file.h"
+#include "machine/agent/reset.h"
 
 static void *part;
 static char directory[64];

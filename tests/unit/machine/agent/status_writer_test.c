@@ -3,8 +3,8 @@
 
 #include "tests/lib/tree.h"
 
-#include "tests/unit/kube/client/script.h"
 #include "machine/agent/status_writer.h"
+#include "tests/unit/kube/client/script.h"
 
 static struct script script;
 static struct status_writer writer;

@@ -1,12 +1,12 @@
 /* The node's side of a trial, under leaders that do and do not judge its workloads. */
 #include "fake_agent.h"
 
-#include "lib/base/str_buffer.h"
-#include "kube/machine_api/trial.h"
 #include "kube/health/node.h"
+#include "kube/machine_api/trial.h"
+#include "lib/base/str_buffer.h"
+#include "lib/port/probe_image.h"
 #include "machine/agent/status_writer.h"
 #include "machine/agent/trial.h"
-#include "lib/port/probe_image.h"
 
 #define NIC      "{'name':'eth0','busAddress':'0000:00:03.0'}"
 #define WEB      "{'kind':'Pod','namespace':'d','name':'web'}"

@@ -1,8 +1,8 @@
 /* The life cycle's decisions. The test is the executor: steps succeed unless it holds them. */
 #include "tests/lib/tree.h"
 
-#include "machine/boot/boot.h"
 #include "lib/ipc/role.h"
+#include "machine/boot/boot.h"
 
 enum { SHUTDOWN_LIMIT_MS = 50000 };
 

@@ -1,5 +1,5 @@
-/* machine/boot/configuration_trial.h with a model of the supervisor, which checks the invariants after each
- * event. Scripts and seeded walks both consist of the letters of `perform`. */
+/* machine/boot/configuration_trial.h with a model of the supervisor, which checks the invariants
+ * after each event. Scripts and seeded walks both consist of the letters of `perform`. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

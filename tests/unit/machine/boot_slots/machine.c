@@ -11,8 +11,8 @@
 #include <openssl/pem.h>
 
 #include "lib/codec/little_endian.h"
-#include "machine/config/disk_image/fat_int.h"
 #include "machine/boot_slots/slots_int.h"
+#include "machine/config/disk_image/fat_int.h"
 #include "tests/unit/controlplane/store/sim_disk.c"
 
 enum { KERNEL_BYTES = 150 << 10, SYSTEM_BYTES = 3000, VOLUME_SECTORS = 1000, TABLE_SECTORS = 8 };

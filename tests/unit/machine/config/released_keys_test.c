@@ -7,9 +7,9 @@
 
 #include <cmocka.h>
 
-#include "machine/config/config.h"
 #include "lib/port/crypto.h"
 #include "lib/port/file.h"
+#include "machine/config/config.h"
 
 enum { PEM_BYTES = 8192, DOCUMENTS = 3 };
 
@@ -73,8 +73,10 @@ static void released_keys_have_the_effect_of_the_current_ones(void **state)
     buf_init(&released_text, CONFIG_FILE_MOST);
     buf_init(&current_text, CONFIG_FILE_MOST);
     make_ca(&cert, &key);
-    load("tests/unit/machine/config/released/released.yaml", buf_str(&cert), buf_str(&key), &released_text);
-    load("tests/unit/machine/config/released/current.yaml", buf_str(&cert), buf_str(&key), &current_text);
+    load("tests/unit/machine/config/released/released.yaml", buf_str(&cert), buf_str(&key),
+         &released_text);
+    load("tests/unit/machine/config/released/current.yaml", buf_str(&cert), buf_str(&key),
+         &current_text);
     struct str released_rest = buf_str(&released_text), current_rest = buf_str(&current_text);
     for (int i = 0; i < DOCUMENTS; i++) {
         parse_next_document(&released_rest, &released);

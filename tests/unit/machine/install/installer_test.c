@@ -7,12 +7,12 @@
 
 #include <cmocka.h>
 
+#include "lib/port/disk_layout.h"
 #include "machine/config/config.h"
 #include "machine/install/installed_config.h"
 #include "machine/install/selection.h"
 #include "machine/install/volume.h"
 #include "memory_disk.h"
-#include "lib/port/disk_layout.h"
 
 static struct installer_id id_of(const char *config)
 {

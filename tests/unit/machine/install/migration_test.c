@@ -9,11 +9,11 @@
 
 #include "lib/base/arch.h"
 #include "lib/codec/little_endian.h"
+#include "lib/port/crypto.h"
+#include "lib/port/disk_layout.h"
 #include "machine/install/migration.h"
 #include "machine/install/volume.h"
 #include "memory_disk.h"
-#include "lib/port/crypto.h"
-#include "lib/port/disk_layout.h"
 
 #define TRIAL "EFI/Linux/keelson-1-0.2.0+1.efi"
 

@@ -6,10 +6,10 @@
 
 #include <cmocka.h>
 
+#include "lib/port/disk_layout.h"
 #include "machine/install/reinstall.h"
 #include "machine/install/volume.h"
 #include "memory_disk.h"
-#include "lib/port/disk_layout.h"
 
 #define LOADER     "EFI/BOOT/BOOTX64.EFI"
 #define OLD_KERNEL "EFI/Linux/keelson-7-1.2.0.efi"

@@ -10,8 +10,8 @@
 
 #include <cmocka.h>
 
-#include "machine/node_ip/address.h"
 #include "lib/base/str_buffer.h"
+#include "machine/node_ip/address.h"
 
 #define LAN            "eth0 2 192.0.2.2/24 default,"
 #define BARE           "eth0 2 192.0.2.2/24,"

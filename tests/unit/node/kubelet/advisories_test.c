@@ -8,9 +8,9 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "lib/base/log.h"
 #include "fake_tls.h"
 #include "fake_world.h"
+#include "lib/base/log.h"
 #include "node/kubelet/containers/spec.h"
 
 enum { TEXT_BYTES = 256 * 1024 };

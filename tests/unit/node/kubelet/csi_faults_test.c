@@ -16,8 +16,8 @@
 
 #include <cmocka.h>
 
-#include "lib/base/log.h"
 #include "fake_csi.h"
+#include "lib/base/log.h"
 #include "node/kubelet/csi/csi_int.h"
 
 enum { DEFAULT_SEEDS = 24, STEPS = 60, PODS = 5, VOLUMES = 3, SETTLE_MS = 15 * 60 * 1000 };

@@ -7,8 +7,8 @@
 
 #include <cmocka.h>
 
-#include "kube/machine_api/restore_annotation.h"
 #include "fake_csi.h"
+#include "kube/machine_api/restore_annotation.h"
 #include "node/kubelet/csi/csi_int.h"
 #include "node/kubelet/pods.h"
 

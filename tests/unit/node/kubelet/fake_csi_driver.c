@@ -5,8 +5,8 @@
 #include <unistd.h>
 
 #include "fake_csi.h"
-#include "node/kubelet/plugins/proto.h"
 #include "lib/net/http/grpc_server.h"
+#include "node/kubelet/plugins/proto.h"
 
 enum { TEXT_BYTES = 512 };
 

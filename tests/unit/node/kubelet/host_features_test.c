@@ -1,6 +1,6 @@
 /* What the kubelet, health and trials make of the features that a host lacks. */
-#include "lib/codec/condition.h"
 #include "kube/health/node.h"
+#include "lib/codec/condition.h"
 #include "lib/port/host_feature.h"
 #include "resources_fixture.h"
 

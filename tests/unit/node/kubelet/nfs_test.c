@@ -7,9 +7,9 @@
 #include "resources_fixture.h"
 
 #include "lib/base/field.h"
-#include "node/kubelet/volumes/nfs_options.h"
 #include "lib/port/shutdown.h"
 #include "lib/port/volume_dir.h"
+#include "node/kubelet/volumes/nfs_options.h"
 
 #define VOLUME   "'volumes':[{'name':'v','nfs':{'server':'192.0.2.7','path':'/x'}}],"
 #define MOUNT    ",'volumeMounts':[{'name':'v','mountPath':'/v'}]"

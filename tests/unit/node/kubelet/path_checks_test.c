@@ -7,13 +7,13 @@
 #include <cmocka.h>
 #include <sys/socket.h>
 
-#include "lib/codec/condition.h"
 #include "fake_world.h"
 #include "kube/health/node.h"
 #include "kube/health/paths.h"
-#include "node/kubelet/network/path_checks.h"
-#include "lib/port/check_socket.h"
+#include "lib/codec/condition.h"
 #include "lib/net/dns.h"
+#include "lib/port/check_socket.h"
+#include "node/kubelet/network/path_checks.h"
 
 enum fault {
     DNS_FROM_POD = 1 << 0,

@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "kube/machine_api/address_group.h"
 #include "fake_world.h"
+#include "kube/machine_api/address_group.h"
 #include "node/kubelet/policy/policy_table.h"
 
 static struct world w;

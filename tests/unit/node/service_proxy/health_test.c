@@ -7,8 +7,8 @@
 #include <cmocka.h>
 #include <stdio.h>
 
-#include "tests/unit/kube/client/script.h"
 #include "node/service_proxy/proxy.h"
+#include "tests/unit/kube/client/script.h"
 
 enum { PROXY_FD = 1, SERVICE_FD, CLIENT_FD, FDS, HEALTH_PORT = 10256 };
 

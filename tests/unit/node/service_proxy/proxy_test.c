@@ -7,10 +7,10 @@
 #include <cmocka.h>
 #include <stdio.h>
 
-#include "tests/unit/kube/client/script.h"
 #include "node/service_proxy/frontends.h"
 #include "node/service_proxy/proxy.h"
 #include "tests/lib/allocations.h"
+#include "tests/unit/kube/client/script.h"
 
 #define SERVICES "/api/v1/services"
 #define NODES    "/api/v1/nodes"

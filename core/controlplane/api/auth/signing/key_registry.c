@@ -6,8 +6,8 @@
 #include "controlplane/api/auth/signing/key_store.h"
 #include "controlplane/api/auth/signing/secret_token.h"
 #include "controlplane/api/server.h"
-#include "lib/base/log.h"
 #include "controlplane/store/format.h"
+#include "lib/base/log.h"
 
 enum {
     WAIT_MS = 10 * 1000,

@@ -4,7 +4,8 @@
 enum {
     DAY_S = 24 * 3600,
     POD_TOKEN_S = 366 * DAY_S, /* always covered, so that a pod's token needs no write */
-    /* Longer than a key signs (controlplane/keys/account_keys.h), so that most keys are written once. */
+    /* Longer than a key signs (controlplane/keys/account_keys.h), so that most keys are written
+       once. */
     MARGIN_S = 100 * DAY_S,
 };
 

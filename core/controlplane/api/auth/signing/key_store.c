@@ -1,10 +1,10 @@
 /* See key_store.h. */
 #include "controlplane/api/auth/signing/key_store.h"
 
+#include "controlplane/store/format.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
-#include "controlplane/store/format.h"
 
 #define OLD_END  "!account-keys0"
 #define OLD_MARK "published: " KEY_STORE_KEY "\n"

@@ -10,8 +10,8 @@
 #define API_AUTH_SIGNING_KEY_STORE_H
 
 #include "controlplane/api/auth/signing/key_set.h"
-#include "lib/base/arena.h"
 #include "controlplane/store/store.h"
+#include "lib/base/arena.h"
 
 #define KEY_STORE_KEY        "!signing-keys"
 #define KEY_STORE_OLD_PREFIX "!account-keys/"

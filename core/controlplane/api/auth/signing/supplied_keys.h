@@ -1,5 +1,5 @@
-/* Service account tokens with the keys of controlplane/api/envtest.h, which take the place of the key registry:
- * they are neither stored nor rotated. */
+/* Service account tokens with the keys of controlplane/api/envtest.h, which take the place of the
+ * key registry: they are neither stored nor rotated. */
 #ifndef API_AUTH_SIGNING_SUPPLIED_KEYS_H
 #define API_AUTH_SIGNING_SUPPLIED_KEYS_H
 

@@ -9,9 +9,9 @@
 #include "controlplane/api/local.h"
 #include "controlplane/api/object.h"
 #include "controlplane/api/server.h"
-#include "lib/base/str_buffer.h"
 #include "kube/client/controller.h"
 #include "kube/machine_api/token_annotation.h"
+#include "lib/base/str_buffer.h"
 #include "lib/codec/condition.h"
 
 #define COMPONENT   "token-renewal"

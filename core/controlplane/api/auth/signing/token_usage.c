@@ -5,8 +5,8 @@
 #include "controlplane/api/local.h"
 #include "controlplane/api/object.h"
 #include "controlplane/api/server.h"
-#include "lib/base/str_buffer.h"
 #include "kube/client/controller.h"
+#include "lib/base/str_buffer.h"
 #include "lib/codec/time.h"
 
 #define COMPONENT     "token-usage"

@@ -3,8 +3,8 @@
 
 #include "controlplane/api/kinds/devices/device.h"
 #include "controlplane/api/kinds/unique.h"
-#include "lib/codec/names.h"
 #include "kube/dra/devices.h"
+#include "lib/codec/names.h"
 
 struct check {
     struct field_errors *errors;

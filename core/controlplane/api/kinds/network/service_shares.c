@@ -4,9 +4,9 @@
 #include "controlplane/api/kinds/network/service_ranges.h"
 #include "controlplane/api/problems.h"
 #include "controlplane/api/server.h"
+#include "kube/machine_api/address_pool.h"
 #include "lib/base/share.h"
 #include "lib/codec/condition.h"
-#include "kube/machine_api/address_pool.h"
 
 static const struct pool {
     const char *name, *prefix, *end;

@@ -1,6 +1,6 @@
 /*
- * Divides node ports and cluster IPs among namespaces by the rule of lib/base/share.h. Each protocol
- * and each address family is one pool, counted from the keys that service_alloc.c stores.
+ * Divides node ports and cluster IPs among namespaces by the rule of lib/base/share.h. Each
+ * protocol and each address family is one pool, counted from the keys that service_alloc.c stores.
  */
 #ifndef API_KINDS_NETWORK_SERVICE_SHARES_H
 #define API_KINDS_NETWORK_SERVICE_SHARES_H

@@ -2,8 +2,8 @@
 #include "controlplane/api/kinds/pods/pod_label_keys.h"
 
 #include "controlplane/api/server.h"
-#include "lib/codec/json_index.h"
 #include "controlplane/store/format.h"
+#include "lib/codec/json_index.h"
 
 /* Release 0.1.0 rejects each update of a pod whose spread constraint has the key in both places. */
 enum { FORMAT_WITH_MERGED_SPREAD = 2 };

@@ -3,8 +3,8 @@
 
 #include "controlplane/api/kinds/node_selector_values.h"
 #include "controlplane/api/old_workloads.h"
-#include "lib/codec/json_index.h"
 #include "kube/quota/quota.h"
+#include "lib/codec/json_index.h"
 
 /* The pod's own requests or limits, and the total of its containers'. */
 struct part {

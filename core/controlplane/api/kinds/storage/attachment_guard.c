@@ -4,9 +4,9 @@
 #include "controlplane/api/object.h"
 #include "controlplane/api/server.h"
 #include "controlplane/api/status.h"
-#include "lib/port/crypto.h"
 #include "kube/volume/attachment.h"
 #include "kube/volume/storage.h"
+#include "lib/port/crypto.h"
 
 #define CONTROLLER "system:serviceaccount:kube-system:attachdetach-controller"
 

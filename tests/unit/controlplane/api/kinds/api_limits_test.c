@@ -1,8 +1,8 @@
 /* Large objects are accepted as upstream accepts them, or refused with the reason. */
 #include "../api_fixture.h"
 
-#include "lib/base/limits.h"
 #include "controlplane/store/format.h"
+#include "lib/base/limits.h"
 
 #define MAPS        "/api/v1/namespaces/default/configmaps"
 #define PODS        "/api/v1/namespaces/default/pods"

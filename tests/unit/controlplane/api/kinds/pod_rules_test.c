@@ -1,5 +1,5 @@
-/* Rules of controlplane/api/kinds/pods/pod_rules.h for new and for stored objects, and those for the status and
- * the resize of a pod. JSON is written with ' for ". */
+/* Rules of controlplane/api/kinds/pods/pod_rules.h for new and for stored objects, and those for
+ * the status and the resize of a pod. JSON is written with ' for ". */
 #include "../api_fixture.h"
 
 #define PODS     "/api/v1/namespaces/default/pods"

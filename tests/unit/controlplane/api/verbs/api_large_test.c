@@ -6,8 +6,8 @@
 
 #include "controlplane/api/reply.h"
 #include "controlplane/api/server.h"
-#include "lib/codec/yaml/yaml.h"
 #include "kube/schema/protobuf/protobuf.h"
+#include "lib/codec/yaml/yaml.h"
 
 #define SECRETS   "/api/v1/namespaces/default/secrets"
 #define PROTOBUF  "application/vnd.kubernetes.protobuf"
