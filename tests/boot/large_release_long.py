@@ -42,9 +42,9 @@ def files(n: slots.Node, partition: str) -> str:
     return run("mdir", "-b", "-i", f"{n.disk.path}@@{n.disk.offset(partition)}", "::EFI/Linux")
 
 
-def archive_of(n: slots.Node, tree: Path, build: Path) -> tuple[Path, str]:
+def archive_of(n: slots.Node, mkrelease: Path, build: Path) -> tuple[Path, str]:
     version = run(build / "initramfs/init", "version").split()[1]
-    run(tree / "image/release/mkrelease", build / "keelson.efi", build / "system", version, n.releases.key, n.dir / f"{version}.tar")
+    run(mkrelease, build / "keelson.efi", build / "system", version, n.releases.key, n.dir / f"{version}.tar")
     return n.dir / f"{version}.tar", version
 
 
@@ -54,10 +54,10 @@ def each_release(n: slots.Node) -> None:
     same(n.disk.partitions()["KEELSON-ESP"]["size"] * 512, 34 * MIB)
     large = n.releases.make_small("0.3.1", edit=lambda m, _: m["kernel"].update(size=31 * MIB))
     assert re.search("nothing was uploaded.*first upgrade to a smaller", keelson(n, "upgrade", "start", large, status=1))
-    archive, version = archive_of(n, releases.TOP, releases.BUILD)
+    archive, version = archive_of(n, releases.TOP / "image/release/mkrelease", releases.BUILD)
     assert re.search("nothing was uploaded.*more than one minor version", keelson(n, "upgrade", "start", archive, status=1))
     between = release_build("0.3.0").resolve()
-    install(n, *archive_of(n, between.parent, between))
+    install(n, *archive_of(n, between.parent / "image/mkrelease", between))
     install(n, archive, version)
 
 

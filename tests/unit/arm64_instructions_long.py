@@ -20,7 +20,7 @@ ARCHIVES = {"OpenSSL": arm64.DEPS / "musl/lib/libcrypto.a", "mbedTLS": arm64.DEP
             "store": arm64.BUILD / "core_store.a"}
 EXPECTED = {"drivers/tls": {f"{library} {name}" for library in ("OpenSSL", "mbedTLS") for name in ("AES", "PMULL", "SHA-256")},
             "drivers/aead": {"OpenSSL AES", "OpenSSL PMULL"},
-            "store/crc32c": {"store CRC32"}}
+            "controlplane/store/crc32c": {"store CRC32"}}
 # With musl, OpenSSL tries each instruction instead of reading AT_HWCAP.
 ONLY_NEON = {"HWCAP_MASK": "3", "OPENSSL_armcap": "1"}
 

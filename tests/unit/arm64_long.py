@@ -21,9 +21,9 @@ QEMU = arm64.TOP / "build/tools/qemu-user/qemu-aarch64"
 COUNTED = "it counts steps with the sanitizers, which the shipped objects lack"
 # By program, the cases that cannot run here and why. "*" is the whole program.
 SKIPPED: dict[str, dict[str, str]] = {
-    "api/kinds/api_crd_scale": {"unused_crds_are_read_in_steps_and_not_kept": "it asks the sanitizer for the size of the heap"},
-    "api/kinds/api_work": {"*": COUNTED},
-    "ctl/work": {"*": COUNTED},
+    "controlplane/api/kinds/api_crd_scale": {"unused_crds_are_read_in_steps_and_not_kept": "it asks the sanitizer for the size of the heap"},
+    "controlplane/api/kinds/api_work": {"*": COUNTED},
+    "controlplane/controllers/work": {"*": COUNTED},
     **{f"drivers/{name}": {"*": "qemu-user has no NETLINK_NETFILTER"}
        for name in ("changes", "dns_port", "engine", "engine_root", "engine_sessions", "network_watch", "policy", "ports", "routes", "rules")},
     "drivers/lwip": {"*": "qemu-user has no PACKET_IGNORE_OUTGOING"},
@@ -32,19 +32,19 @@ SKIPPED: dict[str, dict[str, str]] = {
     "kernel-glue/confine": dict.fromkeys(
         ("a_denied_call_fails_and_is_logged_once_by_name", "a_thread_has_the_same_filter", "root_is_given_up_for_good"),
         "qemu-user has no seccomp"),
-    "main/images": {"*": "qemu-user has no clone3"},
-    "main/operation": dict.fromkeys(
+    "cmd/main/images": {"*": "qemu-user has no clone3"},
+    "cmd/main/operation": dict.fromkeys(
         ("arguments_results_and_files_arrive_and_no_descriptor_leaks", "a_child_that_dies_fails_the_operation",
          "a_child_that_hangs_keeps_its_place_until_it_is_gone", "a_restarted_caller_gets_no_response_to_an_earlier_request"),
         "it executes itself, and qemu-user does not follow execve"),
-    "main/restart": {"*": "it executes itself, and qemu-user does not follow execve"},
-    "main/stuck": dict.fromkeys(
+    "cmd/main/restart": {"*": "it executes itself, and qemu-user does not follow execve"},
+    "cmd/main/stuck": dict.fromkeys(
         ("a_loop_that_turns_is_left_alone", "a_stopped_process_is_restarted_after_ticks_and_not_after_a_suspension",
          "a_blocked_process_is_restarted", "a_runnable_process_is_restarted_only_for_cpu_time_that_it_got", "a_disk_wait_is_named",
          "a_disk_wait_of_its_thread_is_named", "a_disk_wait_of_its_child_is_named", "a_wait_for_a_child_in_another_session_is_named",
          "a_blocked_log_is_named", "a_process_in_a_debugger_is_named_until_it_responds", "a_frozen_process_is_named"),
         "it executes itself, and qemu-user does not follow execve"),
-    "sched/work": {"*": COUNTED},
+    "controlplane/scheduler/work": {"*": COUNTED},
 }
 
 
