@@ -1,0 +1,94 @@
+/*
+ * The features that wait for a stored format. A cluster has one format number, which only rises,
+ * and each node has one for its own files, which follows it. Until every control plane node is
+ * confirmed on a release that knows a format, any of them may roll back, so its features stay off.
+ * The Upgrade controller then raises the number, and from then on nodes refuse a release that
+ * cannot read it. A new cluster starts with the newest format. Workers do not hold the number back,
+ * so it says nothing about their release.
+ *
+ * To add a gate:
+ *
+ *  1. Add a row. The first one after a release also raises RELEASE_FORMAT_WRITES and
+ *     RELEASE_FORMAT_READS_MAX (version.h).
+ *  2. Read both forms, and write the new one only if format_allows(format, GATE_NAME). `format` is
+ *     store_format() in the API server, ctl_format() in a controller, or the node's stored_format.
+ *
+ * The columns are the name, the first format that has the feature, what the code below that format
+ * is for, and a test:
+ *
+ *  OLD_DATA       It reads what a release has stored. It stays.
+ *  OLD_INTERFACE  It serves programs that were written for a release. It stays.
+ *  OLD_RELEASE    It only runs beside an older release, or keeps a rollback to one possible. Once
+ *                 the previous release has the format, tests/lint/format_gate_lint rejects the row:
+ *                 delete it with that code. If a cluster needs the code while it migrates from
+ *                 0.1.0 (docs/operate/migrate.md), the last column names the test that shows it.
+ */
+#ifndef RELEASE_FORMAT_GATE_H
+#define RELEASE_FORMAT_GATE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* clang-format off */
+#define FORMAT_GATES(X) \
+    /* A node encrypts its secret files and backups, and keeps containers' config.json in memory. */ \
+    X(SECRET_FILES, 2, OLD_DATA, "") \
+    /* Zeros may follow the last block of a snapshot. */ \
+    X(PADDED_SNAPSHOTS, 2, OLD_DATA, "") \
+    /* Members no longer publish their service account keys in entries of their own. */ \
+    X(SHARED_SIGNING_KEYS, 2, OLD_RELEASE, "") \
+    /* Kubelets renew tokens on request, so a revoked signing key has a short grace period. */ \
+    X(TOKEN_RENEWAL, 2, OLD_RELEASE, "") \
+    /* A Service may hold more than 60 addresses and node ports. */ \
+    X(MANY_NODE_PORTS, 2, OLD_RELEASE, "") \
+    /* The matchLabelKeys of a spread constraint are merged into its selector. */ \
+    X(MERGED_SPREAD_KEYS, 2, OLD_RELEASE, "") \
+    /* The cluster's CA may be rotated. */ \
+    X(CA_ROTATION, 2, OLD_RELEASE, "") \
+    /* A new cluster gets a scheduled Backup. */ \
+    X(DEFAULT_BACKUP, 3, OLD_DATA, "") \
+    /* Backups are compressed. */ \
+    X(COMPRESSED_BACKUPS, 3, OLD_RELEASE, "") \
+    /* A Backup may have encryptAtRest and maxDiskPercent. */ \
+    X(BACKUP_DISK_FIELDS, 3, OLD_RELEASE, "") \
+    /* The store's log may have the command that restores a backup in place. */ \
+    X(RESTORE_IN_PLACE, 3, OLD_RELEASE, "") \
+    /* Extension API servers are told to trust the front proxy's own CA, not the cluster's. */ \
+    X(PROXY_CA, 4, OLD_INTERFACE, "") \
+    /* A Backup's status has the digest and the holders of each file. */ \
+    X(BACKUP_HOLDERS, 4, OLD_RELEASE, "") \
+    /* Regular expressions may have Unicode classes. */ \
+    X(UNICODE_CLASSES, 4, OLD_RELEASE, "") \
+    /* Route sets may be packed, and have Unicode classes. */ \
+    X(PACKED_ROUTES, 4, OLD_RELEASE, "") \
+    /* A StorageClass may keep deleted volumes. */ \
+    X(DELETED_VOLUMES, 4, OLD_RELEASE, "") \
+    /* Local volumes may be encrypted. */ \
+    X(ENCRYPTED_VOLUMES, 4, OLD_RELEASE, "") \
+    /* Local volumes may be cloned. */ \
+    X(VOLUME_CLONES, 4, OLD_RELEASE, "") \
+    /* A Backup may include volumes. */ \
+    X(VOLUME_BACKUPS, 4, OLD_RELEASE, "")
+/* clang-format on */
+
+enum format_gate {
+#define X(name, format, kind, test) GATE_##name,
+    FORMAT_GATES(X)
+#undef X
+};
+
+/* The first format that has the feature. To decide anything, use format_allows. */
+static inline uint32_t format_of_gate(enum format_gate gate)
+{
+#define X(name, format, kind, test) [GATE_##name] = (format),
+    static const uint32_t formats[] = {FORMAT_GATES(X)};
+#undef X
+    return formats[gate];
+}
+
+static inline bool format_allows(uint64_t format, enum format_gate gate)
+{
+    return format >= format_of_gate(gate);
+}
+
+#endif
