@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "controlplane/keys/rotation/ca_controller_int.h"
+#include "kube/health/expiry.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/codec/time.h"
