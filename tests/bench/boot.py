@@ -23,7 +23,7 @@ IDLE_SECONDS = 20
 
 def boot(pc: Pc, disk: Disk, name: str) -> dict[str, float]:
     began = time.monotonic()
-    pc.start(disk.drive("virtio-blk-pci"), firmware=True, memory_mib=MEMORY_MIB)
+    pc.launch(disk.drive("virtio-blk-pci"), firmware=True, memory_mib=MEMORY_MIB)
     own = pc.wait(r"boot ms: .*Ready (\d+)[,\s]")
     took = time.monotonic() - began
     assert pc.process
@@ -39,13 +39,13 @@ def measure(build: Path) -> dict[str, float]:
         disk = pc.flash("bench")
         result = boot(pc, disk, "first boot")
         time.sleep(IDLE_SECONDS)
-        memory = json.loads(pc.kubectl("get", "--raw", "/api/v1/nodes/bench/proxy/stats/summary"))["node"]["memory"]
+        memory = json.loads(pc.k("get", "--raw", "/api/v1/nodes/bench/proxy/stats/summary"))["node"]["memory"]
         result["idle memory as in `kubectl top node`, MiB"] = memory["workingSetBytes"] / MIB
         result["the same with what kernel and firmware reserve, MiB"] = MEMORY_MIB - memory["availableBytes"] / MIB
-        pc.power_off()
+        pc.stop()
         return result | boot(pc, disk, "second boot")
     finally:
-        pc.close()
+        pc.down()
 
 
 def measure_pair(method: Callable[[Path], dict[str, float]], builds: tuple[Path, Path], run: int) -> list[dict[str, float]]:

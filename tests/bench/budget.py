@@ -71,7 +71,7 @@ def boot_metrics(build: Path) -> Metrics:
     try:
         return {"boot": boot.boot(pc, pc.flash("bench"), "boot")["boot: power-on to Ready, s"]}
     finally:
-        pc.close()
+        pc.down()
 
 
 def handshake_rates() -> list[float]:

@@ -39,7 +39,7 @@ def memory_mib(h: hosts.Hosts, name: str) -> float:
 
 
 class SeparateHosts(hosts.Hosts):
-    def start(self, name: str, wait: bool = True) -> None:
+    def start(self, name: str = "node1", wait: bool = True) -> None:
         """With its own copy of the binary, so that it shares no pages with other nodes."""
         self.install(hosts.KEELSON)
         super().start(name)

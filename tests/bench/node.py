@@ -149,7 +149,7 @@ class Node:
         return {"qemu": os.stat(pid).st_mtime, "api": answers, **seen}
 
     def inside(self, script, timeout=60):
-        return self.c.kubectl("exec", "inspector", "--", "sh", "-c", script, timeout=timeout)
+        return self.c.k("exec", "inspector", "--", "sh", "-c", script, timeout=timeout)
 
     def kernel_start(self):
         """Host clock at the start of the guest's kernel, and seconds from there to PID 1."""
@@ -181,13 +181,13 @@ class Node:
         return looks
 
     def many_pods(self):
-        self.c.kubectl("apply", "-f", "-", input=DEPLOYMENT.replace("COUNT", str(PODS - 1))
+        self.c.k("apply", "-f", "-", input=DEPLOYMENT.replace("COUNT", str(PODS - 1))
                        .replace("IMAGE", f"{self.c.registry}/busybox:latest"))
-        self.c.kubectl("rollout", "status", "deployment/many", "--timeout=200s", timeout=220)
+        self.c.k("rollout", "status", "deployment/many", "--timeout=200s", timeout=220)
 
     def boot_again(self):
         """own_times of a boot with one pod whose image is there. Nobody asks the API meanwhile."""
-        self.c.kubectl("delete", "deployment/many", "--cascade=foreground", "--timeout=200s", timeout=220)
+        self.c.k("delete", "deployment/many", "--cascade=foreground", "--timeout=200s", timeout=220)
         self.inside("sync")
         self.c.kill()
         before = len(self.c.console())
@@ -217,7 +217,7 @@ def measure():
         return {"at": {k: v - start for k, v in at.items()}, "pid1": pid1, "own": own, "idle": idle, "pods": pods,
                 "cpu": cpu, "pods_seconds": took, "again": n.boot_again()}
     except Exception:
-        n.c.show_console()
+        n.c.print_logs()
         raise
     finally:
         console = os.path.join(n.c.dir, "node1", "console.log")

@@ -107,13 +107,13 @@ def on_host() -> None:
 
 def in_qemu() -> None:
     g = Guest()
-    g.node.memory = 3072
-    g.config["pods"].update(CONFIG)
+    g.memory = 3072
+    g.settings["pods"].update(CONFIG)
     try:
-        g.boot()
-        measure(Starter(f"{g.node.dir}/kubeconfig", g.image), lambda: g.host("all=/proc/[0-9]*\n" + LOOK), 20)
+        g.up()
+        measure(Starter(f"{g.dir}/kubeconfig", g.image), lambda: g.host("all=/proc/[0-9]*\n" + LOOK), 20)
     finally:
-        g.node.down()
+        g.down()
 
 
 def rows(t: Any) -> None:

@@ -28,26 +28,26 @@ def use_founder(network: str) -> str:
     pattern = rf"addresses +({network}\.\d+)"
     founder.wait(pattern + r"\D")
     address = str(re.findall(pattern, founder.console())[-1])
-    name = founder.kubectl("config", "view", "--minify", "-o", "jsonpath={.clusters[0].name}")
-    founder.kubectl("config", "set-cluster", name, f"--server=https://{address}:6443")
+    name = founder.k("config", "view", "--minify", "-o", "jsonpath={.clusters[0].name}")
+    founder.k("config", "set-cluster", name, f"--server=https://{address}:6443")
     return address
 
 
 def formed() -> None:
     """a worker finds its control plane with only a token"""
-    founder.flash(NO_NTP)
+    founder.configure(NO_NTP)
     founder.boot()
     founder.wait(r"Ready \d+")
     use_founder("192.0.2")
-    founder.kubectl("create", "--validate=false", "-f", "-", input=json.dumps({
+    founder.k("create", "--validate=false", "-f", "-", input=json.dumps({
         "apiVersion": "v1", "kind": "Secret", "type": "bootstrap.kubernetes.io/token",
         "metadata": {"name": "bootstrap-token-abcdef", "namespace": "kube-system"},
         "stringData": {"token-id": TOKEN[:6], "token-secret": TOKEN[7:], "usage-bootstrap-authentication": "true",
                        "usage-bootstrap-signing": "true", "auth-extra-groups": "system:bootstrappers:kubeadm:default-node-token"}}))
-    worker.flash(f"{NO_NTP}join:\n  token: {TOKEN}\n", with_ca=False)
+    worker.configure(f"{NO_NTP}join:\n  token: {TOKEN}\n", with_ca=False)
     worker.boot()
     worker.wait(r"Ready \d+")
-    founder.kubectl("delete", "secret", "-n", "kube-system", "bootstrap-token-abcdef")
+    founder.k("delete", "secret", "-n", "kube-system", "bootstrap-token-abcdef")
 
 
 def lease_restarts() -> None:
@@ -70,7 +70,7 @@ def renumbered() -> None:
     """both come back in the subnet of a new router, which gives them other host names, too"""
     global dhcp
     for guest in founder, worker:
-        guest.power_off()
+        guest.kill()
     dhcp.stop()
     sh("ip addr flush dev lan; ip addr add 198.51.100.1/24 dev lan")
     dhcp = Dnsmasq("lan", "198.51.100.30", "198.51.100.31", "12,other-name")
@@ -79,7 +79,7 @@ def renumbered() -> None:
             guest.boot()
         address = use_founder("198.51.100")
         worker.wait(r"Ready \d+")
-        cluster.retry(lambda: founder.kubectl("get", "--raw", "/api/v1/nodes/worker/proxy/healthz"), 300, 3)
+        cluster.retry(lambda: founder.k("get", "--raw", "/api/v1/nodes/worker/proxy/healthz"), 300, 3)
     nodes = until(lambda: {n["metadata"]["name"]: n["status"]["addresses"][0]["address"] for n in founder.get("/api/v1/nodes")["items"]},
                   lambda found: set(found.values()) == {"198.51.100.30", "198.51.100.31"}, 300)
     same(sorted(nodes), ["founder", "worker"])

@@ -62,15 +62,15 @@ def bad_argument(b: Board) -> None:
     """a kernel argument that prevents booting is reverted"""
     message = kernel_arguments.change(b, [kernel_arguments.PANIC], "Reverted")
     assert "an early kernel panic" in message, message
-    b.kubectl("delete", "nodeconfiguration/arguments")
+    b.k("delete", "nodeconfiguration/arguments")
 
 
 def remove_secrets(b: Board) -> None:
     """remove_secrets takes the CA key off the ESP"""
     assert "PRIVATE KEY" in b.read("keelson.yaml")
-    b.api.create({"apiVersion": "machine.keelson.dev/v1alpha1", "kind": "NodeConfiguration", "metadata": {"name": "secrets"},
+    b.api().create({"apiVersion": "machine.keelson.dev/v1alpha1", "kind": "NodeConfiguration", "metadata": {"name": "secrets"},
                   "spec": {"config": {"boot_partition": {"remove_secrets": True}}}})
-    b.kubectl("wait", "--for=condition=Applied", "nodeconfiguration/secrets", "--timeout=280s")
+    b.k("wait", "--for=condition=Applied", "nodeconfiguration/secrets", "--timeout=280s")
     until(lambda: b.status()["encryption"], lambda found: "boot/keelson.yaml" not in found["clear"])
     assert "PRIVATE KEY" not in b.read("keelson.yaml")
 
@@ -78,8 +78,8 @@ def remove_secrets(b: Board) -> None:
 def reset(b: Board) -> None:
     """a reset erases keelson.yaml, and leaves a clean ESP"""
     position = len(b.console())
-    b.kubectl("create", "--raw", "/apis/machine.keelson.dev/v1alpha1/nodemachines/node1/reset", "-f-",
-              text=json.dumps({"nodeUID": b.uid, "force": True}))
+    b.k("create", "--raw", "/apis/machine.keelson.dev/v1alpha1/nodemachines/node1/reset", "-f-",
+              input=json.dumps({"nodeUID": b.uid, "force": True}))
     b.wait("the reset is complete", 600, after=position)
     b.wait_ready(after=position)
     assert "keelson.yaml" not in esp_files(b.disk.path)
@@ -103,7 +103,7 @@ def main() -> bool:
         print("".join(f"# {line}\n" for line in b.console().splitlines()[-200:]))
         return False
     finally:
-        b.close()
+        b.down()
 
 
 if __name__ == "__main__":

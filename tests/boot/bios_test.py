@@ -56,7 +56,7 @@ class Machine(Pc):
 
     def boots(self, devices: str = "", keys: str = "") -> str:
         """The release, and GRUB's own arguments. keys: for the ISO's menu."""
-        self.start(f"-no-reboot {devices or self.disk.drive('virtio-blk-pci')}", bios=True, memory_mib=64)
+        self.launch(f"-no-reboot {devices or self.disk.drive('virtio-blk-pci')}", bios=True, memory_mib=64)
         for key in keys.split():
             self.wait("Reinstall or restore")
             self.monitor(f"sendkey {key}")
@@ -109,4 +109,4 @@ if __name__ == "__main__":
                             the_stock_iso_starts_an_installed_node_unless_told_to_reinstall,
                             a_configured_iso_boots_from_a_cd_and_from_a_stick], machine))
     finally:
-        machine.close()
+        machine.down()

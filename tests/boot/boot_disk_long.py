@@ -25,16 +25,16 @@ def the_second_of_two_copies_is_used_when_the_firmware_boots_it(pc: Pc) -> None:
     for first, second in (("ide-hd,bus=ide.0", "ide-hd,bus=ide.3"), ("nvme,serial=1", "nvme,serial=2"), (VIRTIO, "ide-hd,bus=ide.0")):
         disk = pc.flash("twin")
         other = disk.copy("other")
-        pc.start(f"{other.drive(first + ',bootindex=2')} {disk.drive(second + ',bootindex=1')}", firmware=True)
+        pc.launch(f"{other.drive(first + ',bootindex=2')} {disk.drive(second + ',bootindex=1')}", firmware=True)
         pc.wait("journal +running")
         assert other.partitions()["KEELSON-STATE"]["size"] < disk.partitions()["KEELSON-STATE"]["size"], second
-        pc.unplug()
+        pc.kill()
         run("rm", "-r", pc.dir / "twin")
 
 
 def two_copies_that_cannot_be_told_apart_start_nothing(pc: Pc) -> None:
     disk = pc.flash("sticks")
-    pc.start(f"-device qemu-xhci {disk.drive('usb-storage,bootindex=1')} {disk.copy('other').drive('usb-storage')}", firmware=True)
+    pc.launch(f"-device qemu-xhci {disk.drive('usb-storage,bootindex=1')} {disk.copy('other').drive('usb-storage')}", firmware=True)
     pc.wait("several disks were flashed from the same image")
     assert "running" not in pc.console()
 
@@ -47,35 +47,35 @@ def a_disk_is_used_after_chain_loading_from_a_stick(pc: Pc) -> None:
         "part_gpt fat search_fs_file chain boot".split(), "-d", GRUB / "usr/lib/grub/x86_64-efi", cwd=pc.dir)
     run("mkfs.fat", "-C", stick.path, "16384")
     run("mcopy", "-s", "-i", stick.path, pc.dir / "EFI", "::")
-    pc.start(f"{disk.drive('nvme,serial=1,bootindex=2')} -device qemu-xhci {stick.drive('usb-storage,bootindex=1')}", firmware=True)
+    pc.launch(f"{disk.drive('nvme,serial=1,bootindex=2')} -device qemu-xhci {stick.drive('usb-storage,bootindex=1')}", firmware=True)
     pc.wait(r"Keelson \S+  chained")
     assert "is not there" not in pc.console()
 
 
 def a_disk_can_be_named_by_its_id(pc: Pc) -> None:
     other, disk = pc.flash("unwanted"), pc.flash("wanted")
-    pc.start(f"{other.drive(VIRTIO)} -device mptsas1068 {disk.drive('scsi-hd,wwn=0x5000c500aabbccdd')}",
+    pc.launch(f"{other.drive(VIRTIO)} -device mptsas1068 {disk.drive('scsi-hd,wwn=0x5000c500aabbccdd')}",
              append="keelson.disk=/dev/disk/by-id/wwn-0x5000c500aabbccdd")
     pc.wait(r"Keelson \S+  wanted")
 
 
 def a_controller_without_a_driver_is_named(pc: Pc) -> None:
-    pc.start("-device am53c974 " + pc.flash("exotic").drive("scsi-hd"))
+    pc.launch("-device am53c974 " + pc.flash("exotic").drive("scsi-hd"))
     pc.wait("waiting for the boot disk: .*No driver for PCI 1022:2020")
 
 
 def it_runs_without_a_disk_on_request(pc: Pc) -> None:
-    pc.start("", append="keelson.disk=none")
+    pc.launch("", append="keelson.disk=none")
     pc.wait("NO STATE DISK")
     pc.wait_ready()
 
 
 def used_disk(pc: Pc, name: str) -> Disk:
     disk = pc.flash(name)
-    pc.start(disk.drive(VIRTIO))
+    pc.launch(disk.drive(VIRTIO))
     pc.wait_ready()
-    pc.kubectl("create", "configmap", "kept")
-    pc.power_off()
+    pc.k("create", "configmap", "kept")
+    pc.stop()
     return disk
 
 
@@ -88,14 +88,14 @@ def damage_is_repaired_or_refused(pc: Pc) -> None:
         disk = good.copy("copy")
         for offset, size in places:
             disk.write(offset, b"\x5a" * size)
-        pc.start(disk.drive(VIRTIO))
+        pc.launch(disk.drive(VIRTIO))
         pc.wait_ready()
-        assert pc.kubectl("get", "configmap", "kept", "-o", "name"), name
-        pc.power_off()
+        assert pc.k("get", "configmap", "kept", "-o", "name"), name
+        pc.stop()
         run("e2fsck", "-fn", disk.state)
     os.truncate(good.path, state)
     os.truncate(good.path, 4096 * MIB)
-    pc.start(good.drive(VIRTIO))
+    pc.launch(good.drive(VIRTIO))
     pc.wait("the state partition cannot be repaired")
     assert not re.search("control +running", pc.console())
 
@@ -104,7 +104,7 @@ def a_modified_system_image_is_not_used(pc: Pc) -> None:
     disk = pc.flash("modified")
     block = disk.debugfs(f"bmap system/{(pc.build / 'system.verity').read_text()[:16]}.img 0")
     disk.write(disk.offset() + 4096 * int(block) + 100, b"unused bytes")
-    pc.start(disk.drive(VIRTIO))
+    pc.launch(disk.drive(VIRTIO))
     pc.wait("no system image.* is damaged")
     pc.wait_ready()
 
@@ -115,12 +115,12 @@ def power_cuts_during_the_first_boot_are_survived(pc: Pc) -> None:
     for delay in 0, 0.5, 1, 1.5, 2, 3, 4, 6:
         disk = fresh.copy("copy")
         table = disk.partitions()
-        pc.start(disk.drive(VIRTIO).replace("cache=unsafe", "cache=unsafe,throttling.iops-write=60"))
+        pc.launch(disk.drive(VIRTIO).replace("cache=unsafe", "cache=unsafe,throttling.iops-write=60"))
         cluster.retry(lambda: pods.same(disk.partitions() != table, True), 200, 0.05)
         time.sleep(delay)
-        pc.start(disk.drive(VIRTIO))
+        pc.launch(disk.drive(VIRTIO))
         pc.wait_ready()
-        pc.power_off()
+        pc.stop()
         assert re.search(r"Total journal size: +64M\n", run("dumpe2fs", "-h", disk.state)), delay
         run("e2fsck", "-fn", disk.state)
 
@@ -135,15 +135,15 @@ def added_modules_and_firmware_are_used(pc: Pc) -> None:
         f"FIRMWARE={pc.dir}/firmware", "CMDLINE=added.word=1", env={"PATH": os.environ["PATH"]})
     custom = Pc(pc.dir / "custom", build)
     try:
-        custom.start("-device am53c974 " + custom.flash("custom").drive("scsi-hd"), nic="ne2k_pci")
+        custom.launch("-device am53c974 " + custom.flash("custom").drive("scsi-hd"), nic="ne2k_pci")
         custom.wait_ready()
-        custom.load_busybox()
-        custom.kubectl("create", "-f", "-", text=json.dumps(pods.pod("inspector", nodeName="custom", **pods.INSPECTOR)))
-        said = cluster.retry(lambda: custom.kubectl("exec", "inspector", "--", "cat", "/host/lib/firmware/vendor/blob.bin",
+        custom.load_images("busybox")
+        custom.k("create", "-f", "-", input=json.dumps(pods.pod("inspector", nodeName="custom", **pods.INSPECTOR)))
+        said = cluster.retry(lambda: custom.k("exec", "inspector", "--", "cat", "/host/lib/firmware/vendor/blob.bin",
                                                     "/proc/cmdline"), 200)
         assert said.startswith("mine") and "added.word=1" in said, said
     finally:
-        custom.close()
+        custom.down()
 
 
 STEPS = [the_second_of_two_copies_is_used_when_the_firmware_boots_it, two_copies_that_cannot_be_told_apart_start_nothing,
@@ -159,4 +159,4 @@ if __name__ == "__main__":
     try:
         sys.exit(steps.run([step for step in STEPS if all(word in step.__name__ for word in sys.argv[1:])], machine))
     finally:
-        machine.close()
+        machine.down()

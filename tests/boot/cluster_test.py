@@ -188,7 +188,7 @@ class Test:
                                      and len(members(self.c, "node2")) == 3, "three voters"))
 
         def named():
-            nodes = self.c.kubectl("get", "nodes", "--no-headers", node="node3").splitlines()
+            nodes = self.c.kubectl("node3", "get", "nodes", "--no-headers").splitlines()
             expect([n.split()[1:3] for n in nodes] == [["Ready", "control-plane"]] * 3, f"nodes: {nodes}")
         cluster.retry(named)
 
@@ -198,9 +198,9 @@ class Test:
         cluster.retry(lambda: expect(subprocess.run(argv, capture_output=True).returncode == 0, "no API at DIR/kubeconfig"))
 
     def deploy(self):
-        self.c.kubectl("create", "--validate=false", "-f", "-", input=DEPLOYMENT.replace("REGISTRY", self.c.registry), node="node3")
-        self.c.kubectl("rollout", "status", "deployment/web", "--timeout=180s", timeout=200, node="node2")
-        self.c.kubectl("delete", "deployment", "web", node="node1")  # its work is not what is measured next
+        self.c.kubectl("node3", "create", "--validate=false", "-f", "-", input=DEPLOYMENT.replace("REGISTRY", self.c.registry))
+        self.c.kubectl("node2", "rollout", "status", "deployment/web", "--timeout=180s", timeout=200)
+        self.c.kubectl("node1", "delete", "deployment", "web")  # its work is not what is measured next
 
     def cut_under_the_database(self):
         self.database.write()
@@ -258,7 +258,7 @@ class Test:
         cluster.retry(lambda: c.api(here).apply({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "after"}, "data": {"v": "1"}}))
         say(f"{dead} led and is gone for good; a client wrote {time.time() - began:.1f} s after its end")
         self.common_kubeconfig_works()
-        c.kubectl("delete", "member", dead, node=there)
+        c.kubectl(there, "delete", "member", dead)
         c.tool("wipe", dead)
         began = time.time()
         c.tool("start", dead, "--no-wait")
@@ -269,12 +269,12 @@ class Test:
         cluster.retry(votes, BACK_S)
         say(f"its replacement votes {time.time() - began:.1f} s after it was switched on")
         self.history.check(dead)
-        expect(c.kubectl("get", "configmap", "after", "-o", "jsonpath={.data.v}", node=dead) == "1", "what was written meanwhile")
+        expect(c.kubectl(dead, "get", "configmap", "after", "-o", "jsonpath={.data.v}") == "1", "what was written meanwhile")
 
     def restore(self):
         c = self.c
         with open(self.backup, "wb") as f:
-            subprocess.run(c.kubectl_argv("get", "--raw", BACKUP, node="node2"), stdout=f, check=True, timeout=120)
+            subprocess.run(c.kubectl_argv("node2", "get", "--raw", BACKUP), stdout=f, check=True, timeout=120)
         say(f"the backup has {os.path.getsize(self.backup) >> 10} KiB")
         for node in c.nodes:
             c.kill(node)
@@ -284,7 +284,7 @@ class Test:
         self.history.check("node2")
         say(f"a blank node has the backup's state {time.time() - began:.1f} s after it was switched on")
         cluster.retry(lambda: expect(list(members(c, "node2")) == ["node2"] and leader(c, "node2") == "node2", members(c, "node2")))
-        c.kubectl("create", "configmap", "restored", node="node2")
+        c.kubectl("node2", "create", "configmap", "restored")
 
 
 def main():
@@ -312,7 +312,7 @@ def main():
             except Exception as e:
                 print(f"not ok {name}: {str(e)[:1500]}", flush=True)
                 if not failed:
-                    t.c.show_console()
+                    t.c.print_logs()
                 failed = True
     finally:
         t.history.end()

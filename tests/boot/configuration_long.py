@@ -28,12 +28,12 @@ disk = pc.flash("pc", config=f"cluster: {json.dumps(CLUSTER)}\n")
 
 
 def boot() -> None:
-    pc.start(disk.drive("virtio-blk-pci"), append="loglevel=7")
+    pc.launch(disk.drive("virtio-blk-pci"), append="loglevel=7")
     pc.wait_ready()
 
 
 def get(path: str) -> Json:
-    found: Json = json.loads(cluster.retry(lambda: pc.kubectl("get", "--raw", path, "--request-timeout=10s"), 300))
+    found: Json = json.loads(cluster.retry(lambda: pc.k("get", "--raw", path, "--request-timeout=10s"), 300))
     return found
 
 
@@ -48,7 +48,7 @@ def wait(read: Callable[[], Any], done: Callable[[Any], object]) -> Any:
 def apply(config: Json, trial_s: int = 300) -> int:
     """Returns the console's position before."""
     at = len(pc.console())
-    pc.kubectl("apply", "-f", "-", text=json.dumps({
+    pc.k("apply", "-f", "-", input=json.dumps({
         "apiVersion": "machine.keelson.dev/v1alpha1", "kind": "NodeConfiguration", "metadata": {"name": "pc"},
         "spec": {"trialSeconds": trial_s, "config": config}}))
     return at
@@ -110,7 +110,7 @@ def no_address() -> None:
 
 def broken_before() -> None:
     """if pod traffic fails before a change, the change is confirmed without that check"""
-    pc.start(disk.drive("virtio-blk-pci"), append="loglevel=7 module_blacklist=veth")
+    pc.launch(disk.drive("virtio-blk-pci"), append="loglevel=7 module_blacklist=veth")
     pc.wait_ready()
     apply({"network": STATIC, "pods": {"max_pods": 54}})
     reaches("Applied")
@@ -122,12 +122,12 @@ def firewall() -> None:
     """a confirmed firewall returns at boot, and one that locks the administrator out reverts"""
     def serves() -> bool:
         try:
-            return bool(pc.api.text("/version", timeout=10))
+            return bool(pc.api().text("/version", timeout=10))
         except OSError:
             return False
     nodes = {"nodes": ["10.0.2.15/32"]}
     apply({"network": STATIC, "firewall": {**nodes, "api": ["10.0.2.2/32"]}})
-    run(Path(cluster.BUILD, "keelson"), "firewall", "confirm", "--kubeconfig", pc.api.kubeconfig)
+    run(Path(cluster.BUILD, "keelson"), "firewall", "confirm", "--kubeconfig", pc.api().kubeconfig)
     boot()
     pc.wait("the firewall is on")
     at = apply({"network": STATIC, "firewall": nodes}, trial_s=40)
@@ -139,7 +139,7 @@ def firewall() -> None:
 def deleted() -> None:
     """deleting the NodeConfiguration goes back to DHCP and the NIC's MTU"""
     with incidents.allowed("(keys|control|front|node|dns) exited and is restarted"):
-        pc.kubectl("delete", "nodeconfiguration", "pc", "--wait=false")
+        pc.k("delete", "nodeconfiguration", "pc", "--wait=false")
         wait(lambda: get(f"{GROUP}/nodeconfigurations")["items"], lambda items: not items)
     same(max_pods(), "110")
     wait(interfaces, lambda found: found == {"eth0": 1500})
@@ -151,5 +151,5 @@ try:
     if not passed:
         print("".join(f"# {line}\n" for line in pc.console().splitlines()[-80:]))
 finally:
-    pc.close()
+    pc.down()
 sys.exit(not passed)

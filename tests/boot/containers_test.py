@@ -8,36 +8,23 @@ import glob
 import importlib
 import os
 import sys
-import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "lib"))
+import beds  # noqa: E402
 import isolation  # noqa: E402
 from guest import Guest  # noqa: E402
-from steps import attempt  # noqa: E402
 
 
 def main() -> int:
     isolation.leave_network()  # before the modules open their servers
     names = sys.argv[1:] or sorted(os.path.basename(path)[:-3] for path in glob.glob(f"{HERE}/containers/*.py"))
     modules = sorted((importlib.import_module(f"containers.{name}") for name in names), key=lambda m: getattr(m, "ORDER", 0))
-    guest, failed = Guest(), False
+    guest = Guest()
     for module in modules:
         if hasattr(module, "configure"):
             module.configure(guest)
-    try:
-        for name, step in [("the node boots", Guest.boot), *(step for module in modules for step in module.STEPS)]:
-            began = time.time()
-            if not attempt(name, step, guest):
-                failed = True
-                if step is Guest.boot:
-                    break
-            print(f"# {time.time() - began:.1f} s", flush=True)
-        if failed:
-            guest.node.show_console()
-    finally:
-        guest.node.down()
-    return int(failed)
+    return beds.run(guest, [("the node boots", Guest.up), *(step for module in modules for step in module.STEPS)])
 
 
 if __name__ == "__main__":

@@ -37,9 +37,9 @@ class Machine(Pc):
     def __init__(self, name: str, config: str = "") -> None:
         super().__init__(Path(cluster.BUILD, f"test-data-disks-{name}"))
         self.system = self.flash("node1", 2048, config)
-        self.node = data_disks.Node(self.api, 240)
+        self.node = data_disks.Node(self.api(), 240)
         self.shell = pages.Shell(str(self.dir))
-        self.shell.env["KUBECONFIG"] = str(self.kubeconfig)
+        self.shell.env["KUBECONFIG"] = str(self.kubeconfig())
         self.written: dict[str, int] = {}
 
     def disk(self, name: str, mib: int = 80) -> Disk:
@@ -54,7 +54,7 @@ class Machine(Pc):
         return self.disk(name).drive(f"scsi-hd,id={name}-device,serial={serial}")
 
     def boot(self, devices: str = "") -> None:
-        self.start(f"{self.system.drive('virtio-blk-pci')} -device virtio-scsi-pci {devices}")
+        self.launch(f"{self.system.drive('virtio-blk-pci')} -device virtio-scsi-pci {devices}")
         self.wait_ready()
 
     def attach(self, name: str, serial: str = SERIAL) -> None:
@@ -107,7 +107,7 @@ def only_a_blank_disk_that_is_the_only_match_is_formatted(m: Machine) -> None:
 
 
 def a_disk_that_a_pod_has_open_is_not_formatted(m: Machine) -> None:
-    m.load_busybox()
+    m.load_images("busybox")
     m.start_inspector()
     assert "not permitted" in m.node.run("inspector", "mkdir /host/state/disks/twins/x 2>&1 || true")
     m.protect("busy")
@@ -134,10 +134,10 @@ def a_trial_that_is_cut_short_touches_no_disk(m: Machine) -> None:
 
 
 def a_disk_that_leaves_the_configuration_is_unmounted_and_sound(m: Machine) -> None:
-    m.kubectl("annotate", "nodeconfiguration", "node1-disks", "machine.keelson.dev/retry=1")
+    m.k("annotate", "nodeconfiguration", "node1-disks", "machine.keelson.dev/retry=1")
     m.node.until(m.node.disks, lambda disks: list(disks) == ["bulk"] and disks["bulk"]["phase"] == "Ready")
     m.node.wait_event("node1", "unmounted, because it is no longer in the configuration")
-    m.power_off()
+    m.stop()
     for name in "interrupted", "bulk":
         m.check_file_system(name)
 
@@ -146,10 +146,10 @@ def a_disk_that_leaves_the_configuration_is_unmounted_and_sound(m: Machine) -> N
 def a_disk_with_data_is_erased_on_request(m: Machine) -> None:
     run("sfdisk", "-q", m.disk("bulk", 256).path, input="label: gpt\n,20M\n,\n")
     m.boot(m.scsi("bulk", SERIAL))
-    m.load_busybox()
+    m.load_images("busybox")
     m.configure("On the appliance", 1)
     m.node.wait_disk("bulk", "Refused", "holds data")
-    m.kubectl("wait", "--for=condition=Applied", "nodeconfiguration/node1-disks", "--timeout=4m")
+    m.k("wait", "--for=condition=Applied", "nodeconfiguration/node1-disks", "--timeout=4m")
     m.configure("Erase a disk that holds data")
     m.shell.run(PAGE, "2. Use it")
 
@@ -173,7 +173,7 @@ def a_file_system_with_errors_is_repaired_once_its_pods_are_gone(m: Machine) -> 
     m.node.start("b", "a")
     m.node.wait_failed_mount("b", "is not mounted on /state/disks/bulk")
     assert "not permitted" in m.node.run("inspector", "mkdir /host/state/disks/bulk/x 2>&1 || true")
-    m.kubectl("delete", "pod", "a")
+    m.k("delete", "pod", "a")
     m.node.wait_running("b")
     same(m.node.run("b", "cat /v/file"), "kept\n")
 
@@ -181,7 +181,7 @@ def a_file_system_with_errors_is_repaired_once_its_pods_are_gone(m: Machine) -> 
 def a_copy_or_a_blank_disk_does_not_replace_a_disconnected_one(m: Machine) -> None:
     m.detach("bulk")
     m.node.wait_disk("bulk", "Missing")
-    m.kubectl("delete", "pod", "b")
+    m.k("delete", "pod", "b")
     m.node.start("c", "a")
     m.disk("bulk").copy("copy")
     m.protect("blank", "copy")
@@ -198,7 +198,7 @@ def a_copy_or_a_blank_disk_does_not_replace_a_disconnected_one(m: Machine) -> No
 
 def an_enlarged_disk_arrives_after_the_boot_and_is_not_erased_again(m: Machine) -> None:
     before = m.node.wait_disk("bulk", "Ready")
-    m.unplug()
+    m.kill()
     os.truncate(m.disk("bulk").path, 512 * MIB)
     m.boot()
     m.node.wait_disk("bulk", "Missing")
@@ -209,28 +209,28 @@ def an_enlarged_disk_arrives_after_the_boot_and_is_not_erased_again(m: Machine) 
     same(m.node.run("d", "cat /v/file"), "kept\n")
     after = m.node.wait_disk("bulk", "Ready")
     assert after["id"] == before["id"] and after["capacityBytes"] > before["capacityBytes"] + 200 * MIB, (before, after)
-    m.power_off()
+    m.stop()
     m.check_file_system("bulk")
 
 
 # ---- reset ----
 def a_reset_keeps_the_disk_and_it_is_imported_with_its_data(m: Machine) -> None:
     m.boot(m.scsi("bulk", SERIAL))
-    m.load_busybox()
+    m.load_images("busybox")
     m.shell.run(PAGE, "2. Use it")
     m.node.start("a", "a", "8Mi")
     m.node.wait_running("a")
     m.node.run("a", "echo kept >/v/file")
     volume, seen = m.node.volume("a"), len(m.console())
-    m.kubectl("create", "--raw", "/apis/machine.keelson.dev/v1alpha1/nodemachines/node1/reset", "-f", "-", text=json.dumps(
+    m.k("create", "--raw", "/apis/machine.keelson.dev/v1alpha1/nodemachines/node1/reset", "-f", "-", input=json.dumps(
         {"nodeUID": m.node.get("node", "node1")["metadata"]["uid"], "keepConfiguration": True, "force": True}))
     m.wait_ready(after=seen)
     m.node.wait_disk("bulk", "Refused", "or from before a reset")
     m.shell.run(PAGE, "On the appliance", 1)  # the same as in keelson.yaml, so nothing restarts
-    m.kubectl("wait", "--for=condition=Applied", "nodeconfiguration/node1-disks", "--timeout=4m")
+    m.k("wait", "--for=condition=Applied", "nodeconfiguration/node1-disks", "--timeout=4m")
     m.configure("Move a disk, or use it after a reset")
     m.shell.run(PAGE, "2. Use it")
-    m.load_busybox()
+    m.load_images("busybox")
     m.node.apply(pods.thing("PersistentVolume", "old", spec={
         key: volume["spec"][key] for key in ("accessModes", "capacity", "local", "nodeAffinity", "storageClassName")}))
     m.node.start("a", "a", "8Mi")
@@ -260,7 +260,7 @@ def main() -> int:
                 print("".join(f"# {line}\n" for line in m.console().splitlines()[-40:]))
             done |= m.shell.done
         finally:
-            m.close()
+            m.down()
     m.shell.done = done
     return int(failed or not (sys.argv[1:] or steps.attempt("all commands of the guide were run", m.shell.check_all_run,
                                                             "tests/boot/data_disks_long.py")))

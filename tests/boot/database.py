@@ -14,13 +14,13 @@ class Database:
         self.acknowledged: dict[str, list[str]] = {"db-0": [], "db-1": []}
 
     def redis(self, pod: str, *words: str) -> list[str]:
-        return self.c.kubectl("exec", pod, "-c", "redis", "--", "redis-cli", *words).split()
+        return self.c.k("exec", pod, "-c", "redis", "--", "redis-cli", *words).split()
 
     def field(self, pod: str, path: str) -> str:
-        return self.c.kubectl("get", "pod", pod, "-o", f"jsonpath={{{path}}}")
+        return self.c.k("get", "pod", pod, "-o", f"jsonpath={{{path}}}")
 
     def settle(self) -> None:
-        self.c.kubectl("rollout", "status", "statefulset/db", "--timeout=240s", timeout=260)
+        self.c.k("rollout", "status", "statefulset/db", "--timeout=240s", timeout=260)
 
     def write(self) -> None:
         """One more row for each member."""
@@ -37,21 +37,21 @@ class Database:
     def apply(self) -> None:
         self.c.push_images("push-redis")
         with open(MANIFEST) as f:
-            self.c.kubectl("apply", "-f", "-", input=f.read().replace("REGISTRY", self.c.registry))
+            self.c.k("apply", "-f", "-", input=f.read().replace("REGISTRY", self.c.registry))
         self.settle()
         self.write()
-        disk = self.c.kubectl("exec", "db-0", "-c", "redis", "--", "df", "-Pm", "/data")
+        disk = self.c.k("exec", "db-0", "-c", "redis", "--", "df", "-Pm", "/data")
         expect(disk.splitlines()[1].split()[1] == "64", f"the volume has not its claim's size: {disk}")
 
     def roll(self) -> None:
         before = {self.field(pod, ".metadata.uid") for pod in self.acknowledged}
-        self.c.kubectl("rollout", "restart", "statefulset/db")
+        self.c.k("rollout", "restart", "statefulset/db")
         self.settle()
         expect(before.isdisjoint(self.field(pod, ".metadata.uid") for pod in self.acknowledged), "an old pod is left")
         self.check()
 
     def scale(self) -> None:
-        self.c.kubectl("scale", "statefulset/db", "--replicas=3")
+        self.c.k("scale", "statefulset/db", "--replicas=3")
         self.settle()
         self.acknowledged["db-2"] = []
         self.write()
@@ -63,21 +63,21 @@ class Database:
     def drain(self) -> None:
         """An evicted member waits for the node that has its data, and meanwhile no second one may go."""
         first, second = (self.field(pod, ".spec.nodeName") for pod in ("db-0", "db-1"))
-        self.c.kubectl("drain", first, "--delete-emptydir-data", "--timeout=90s", timeout=100)
+        self.c.k("drain", first, "--delete-emptydir-data", "--timeout=90s", timeout=100)
 
         def refused() -> None:
-            said = self.c.kubectl("drain", second, "--delete-emptydir-data", "--timeout=2s", check=False)
+            said = self.c.k("drain", second, "--delete-emptydir-data", "--timeout=2s", check=False)
             expect("would violate the pod's disruption budget" in said, said)
         cluster.retry(refused)
         expect(self.field("db-0", ".spec.nodeName") == "", "db-0 runs without its data")
-        self.c.kubectl("uncordon", first, second)
+        self.c.k("uncordon", first, second)
         self.settle()
         self.check()
 
     def delete(self) -> None:
-        self.c.kubectl("delete", "-f", MANIFEST)
+        self.c.k("delete", "-f", MANIFEST)
 
         def gone() -> None:
-            left = self.c.kubectl("get", "pods,pvc,pv", "-o", "name")
+            left = self.c.k("get", "pods,pvc,pv", "-o", "name")
             expect(not left, left)
         cluster.retry(gone)

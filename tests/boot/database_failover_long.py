@@ -65,7 +65,7 @@ class Site(hosts.Hosts):
         disk, config = self.guest.flash(name), self.guest.dir / name / "keelson.yaml"
         config.write_text(f'name: {name}\n{self.join_text(name)}registries: [{{host: "{self.registry.host}", plain_http: true}}]\n')
         run(self.binary, "config", "put", "--image", disk.path, config)
-        self.guest.start(disk.drive("virtio-blk-pci"), memory_mib=1024)
+        self.guest.launch(disk.drive("virtio-blk-pci"), memory_mib=1024)
 
     def background(self, *argv: str | Path) -> subprocess.Popen[bytes]:
         self.children.append(subprocess.Popen(argv, cwd=self.dir, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
@@ -84,9 +84,9 @@ class Site(hosts.Hosts):
         for child in self.children:
             child.kill()
             child.wait()
-        self.guest.unplug()
+        self.guest.kill()
         self.nfs.stop()
-        self.guest.close()
+        self.guest.down()
         super().down()
 
 
@@ -134,7 +134,7 @@ def its_node_loses_power_under_load(site: Site) -> None:
     pgbench = site.background(program, "--no-vacuum", "--file=transaction.sql", "--define=n=0", f"--client={CLIENTS}", "--time=1000", "--log", *CONNECT)
     until(lambda: query("SELECT min(total) FROM totals")[0][0], lambda total: total >= 100, 600)
     same(pgbench.poll(), None)
-    site.guest.unplug()
+    site.guest.kill()
     forward.kill()
     pgbench.wait(120)
     site.acknowledged.update(int(line.split()[0]) for line in Path(site.dir, f"pgbench_log.{pgbench.pid}").read_text().splitlines())

@@ -8,8 +8,8 @@ import sys
 import tempfile
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+import beds  # noqa: E402
 import cluster  # noqa: E402
-import host_node  # noqa: E402
 import pods  # noqa: E402
 import steps  # noqa: E402
 from debian_guest import DebianGuest, command  # noqa: E402
@@ -26,7 +26,7 @@ def start_node(g: DebianGuest) -> None:
     config = cluster.retry(lambda: g.sh("cat /var/lib/keelson/admin.kubeconfig"), pause=1)
     (g.dir / "kubeconfig").write_text(re.sub(r"https://[^\s\"]+", f"https://127.0.0.1:{g.api_port}", config))
     g.api.wait_condition("node", "debian")
-    host_node.load_images(KEELSON, str(g.dir / "kubeconfig"), str(g.dir))
+    beds.load_images(KEELSON, str(g.dir / "kubeconfig"))
 
 
 def the_missing_controller_is_reported_and_the_others_limit_pods(g: DebianGuest) -> None:

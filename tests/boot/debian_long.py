@@ -11,10 +11,10 @@ import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [os.path.join(HERE, "..", "lib"), os.path.join(HERE, "..", "oci")]
+import beds  # noqa: E402
 import bundles  # noqa: E402
 import cluster  # noqa: E402
 import first_app  # noqa: E402
-import host_node  # noqa: E402
 import pods  # noqa: E402
 import steps  # noqa: E402
 from bundles import KEELSON, has, same  # noqa: E402
@@ -97,7 +97,7 @@ def a_node_runs_beside_containerd_and_its_runc(g: DebianGuest) -> None:
     config = cluster.retry(lambda: g.sh("cat /var/lib/keelson/admin.kubeconfig"), pause=1)
     (g.dir / "kubeconfig").write_text(re.sub(r"https://[^\s\"]+", f"https://127.0.0.1:{g.api_port}", config))
     g.api.wait_condition("node", "debian")
-    host_node.load_images(KEELSON, str(g.dir / "kubeconfig"), str(g.dir))
+    beds.load_images(KEELSON, str(g.dir / "kubeconfig"))
     limits = {"resources": {"limits": {"memory": "32Mi", "cpu": "500m"}, "requests": {"cpu": "10m"}}}
     g.api.apply(
         pods.pod("web", "echo served >/tmp/index.html; httpd -f -h /tmp", container=limits, nodeName=None,

@@ -33,10 +33,10 @@ class Machine(Pc):
 
     @property
     def node(self) -> encrypted_volumes.Node:
-        return encrypted_volumes.Node(self.api, 240)
+        return encrypted_volumes.Node(self.api(), 240)
 
     def boot(self, with_tpm: bool) -> None:
-        self.stop()
+        self.unplug()
         devices = f"{self.system.drive('virtio-blk-pci')} {self.bulk.drive('virtio-blk-pci,serial=BULK')}"
         if with_tpm:
             (self.dir / "tpm").mkdir(exist_ok=True)
@@ -45,17 +45,17 @@ class Machine(Pc):
                                         cwd=self.dir)
             until((self.dir / "tpm/socket").exists, bool)
             devices += " -chardev socket,id=tpm0,path=tpm/socket -tpmdev emulator,id=tpm0,chardev=tpm0 -device tpm-crb,tpmdev=tpm0"
-        self.start(devices, firmware=with_tpm)  # without it, the kernel finds no TPM
+        self.launch(devices, firmware=with_tpm)  # without it, the kernel finds no TPM
         self.wait_ready()
 
-    def stop(self) -> None:
-        self.unplug()
+    def unplug(self) -> None:
+        self.kill()
         if self.tpm:
             self.tpm.kill()
             self.tpm.wait()
 
     def keelson(self, *words: str) -> str:
-        return run(self.build / "keelson", *words, "--kubeconfig", self.kubeconfig)
+        return run(self.build / "keelson", *words, "--kubeconfig", self.kubeconfig())
 
     def check_limited(self, claim: str) -> None:
         assert "uota exceeded" in self.node.run(claim, FILL)
@@ -70,7 +70,7 @@ def volumes_are_encrypted_and_limited_on_both_disks(m: Machine) -> None:
     m.system.debugfs("feature -encrypt")  # as release 0.3.0 has made it
     m.boot(with_tpm=True)
     assert m.node.until(lambda: m.node.get("nodemachine", "node1").get("status", {}).get("encryption", {}), lambda status: "tpm" in status)["tpm"]
-    m.load_busybox()
+    m.load_images("busybox")
     m.disk_id = m.node.wait_disk("bulk", "Ready")["id"]
     m.node.apply(storage_class("encrypted", encrypted="true"), storage_class("bulk", disk="bulk", encrypted="true"))
     volumes = ("a", "encrypted", "apple"), ("b", "bulk", "banana"), ("clear", "local", "cherry")
@@ -96,14 +96,14 @@ def clones_have_their_own_quotas(m: Machine) -> None:
     m.node.run("clear-clone", "dd if=/dev/zero of=/v/fill bs=1M count=6")
     m.node.run("clear", "dd if=/dev/zero of=/v/fill bs=1M count=6")
     for claim in "clear", "clear-clone", "b-clone":
-        m.api.delete("pod", claim)
+        m.api().delete("pod", claim)
 
 
 def a_deleted_volume_returns_with_its_quota(m: Machine) -> None:
     name = m.node.volume("a")["metadata"]["name"]
-    m.api.delete("pod", "a")
-    m.api.delete("pvc", "a")
-    m.node.until(lambda: m.api.find("pv", name), lambda found: not found)
+    m.api().delete("pod", "a")
+    m.api().delete("pvc", "a")
+    m.node.until(lambda: m.api().find("pv", name), lambda found: not found)
     m.keelson("volume", "undelete", "a")
     m.node.use("a")
     m.node.check("a", "apple")
@@ -115,12 +115,12 @@ def the_tpm_opens_them_after_a_power_cut(m: Machine) -> None:
                  lambda status: status.get("tpm") and status.get("recoveryPassphrase") and "clear" not in status)
     m.volume = m.node.volume("b")
     for claim in "a", "b":
-        m.api.delete("pod", claim)
+        m.api().delete("pod", claim)
     m.boot(with_tpm=True)
     for claim, word in ("a", "apple"), ("b", "banana"):
         m.node.use(claim)
         m.node.check(claim, word)
-    m.power_off()
+    m.stop()
     m.check_unreadable()
 
 
@@ -134,7 +134,7 @@ def another_machine_opens_the_data_disk_with_the_passphrase(m: Machine) -> None:
     m._clients.clear()
     m.system = m.flash("node1", 2048, f"storage: {{data_disks: {{bulk: {{disk: {{serial: BULK}}, import: {m.disk_id}}}}}}}\n")
     m.boot(with_tpm=False)
-    m.load_busybox()
+    m.load_images("busybox")
     m.node.adopt(m.volume, "b")
     m.node.start("b", "b")
     m.node.wait_failed_mount("b", "is encrypted and locked")
@@ -156,11 +156,11 @@ def main() -> int:
             return 0
         print("".join(f"# {line}\n" for line in m.console().splitlines()[-40:]))
         if m.process and m.process.poll() is None:
-            print("".join(f"# {line}\n" for line in (pods.events(m.api) + m.api.text("/api/v1/nodes/node1/proxy/logs/all.log")[-8000:]).splitlines()))
+            print("".join(f"# {line}\n" for line in (pods.events(m.api()) + m.api().text("/api/v1/nodes/node1/proxy/logs/all.log")[-8000:]).splitlines()))
         return 1
     finally:
-        m.stop()
-        m.close()
+        m.unplug()
+        m.down()
 
 
 if __name__ == "__main__":

@@ -45,21 +45,21 @@ def a_migrated_disk_loses_its_keys() -> None:
             tpm = subprocess.Popen(["swtpm", "socket", "--tpm2", "--tpmstate", "dir=tpm", "--ctrl", "type=unixio,path=tpm/socket",
                                     "--terminate"], cwd=m.dir)
             until((m.dir / "tpm/socket").exists, bool)
-            m.start(devices, firmware=True)
+            m.launch(devices, firmware=True)
             m.has_everything(starts)
             if starts == 2:
                 (m.dir / "remove.json").write_text(json.dumps(stolen_disk.REMOVE_BOOT_SECRETS))
-                m.kubectl("apply", "-f", str(m.dir / "remove.json"))
-            stolen_disk.wait_protected(m.kubectl, "keelson")
-            m.unplug()
+                m.k("apply", "-f", str(m.dir / "remove.json"))
+            stolen_disk.wait_protected(m.k, "keelson")
+            m.kill()
             tpm.wait(30)
             (m.dir / "tpm/socket").unlink(missing_ok=True)
             same(stolen_disk.search_image(m.disk.path, [*values, b"precious"]), set())
         migrate_test.check_fat(m.disk)
-        m.start(m.disk.drive("virtio-blk-pci"), firmware=True)
+        m.launch(m.disk.drive("virtio-blk-pci"), firmware=True)
         m.wait("sealed by the TPM of the machine")
     finally:
-        m.close()
+        m.down()
         if tpm:
             tpm.kill()
 
@@ -73,24 +73,24 @@ def a_worker_gives_away_nothing() -> None:
         db = pod("db", "sleep 10000; : $(pw)", {"secret": {"secretName": "pw"}},
                  {"image": f"{c.registry}/web:v1", "imagePullPolicy": "IfNotPresent", "envFrom": [{"secretRef": {"name": "pw"}}]})
         for o in thing("Secret", "pw", stringData={"pw": SECRET}), db:
-            c.kubectl("apply", "-f", "-", input=json.dumps(o))
+            c.k("apply", "-f", "-", input=json.dumps(o))
 
         def has_its_secret() -> None:
-            until(lambda: c.kubectl("exec", "db", "--", "sh", "-c", "sync; echo $pw"), lambda said: SECRET in said, 300)
+            until(lambda: c.k("exec", "db", "--", "sh", "-c", "sync; echo $pw"), lambda said: SECRET in said, 300)
         has_its_secret()
         same(stolen_disk.search_image(disk, [SECRET.encode(), token]), {token.decode()})
-        c.kubectl("apply", "-f", "-", input=json.dumps(stolen_disk.REMOVE_BOOT_SECRETS))
-        stolen_disk.wait_protected(c.kubectl, "node2")
+        c.k("apply", "-f", "-", input=json.dumps(stolen_disk.REMOVE_BOOT_SECRETS))
+        stolen_disk.wait_protected(c.k, "node2")
         c.kill("node2")
         same(stolen_disk.search_image(disk, [SECRET.encode(), token]), set())
         c.start("node2")
         has_its_secret()
 
-        uid = c.kubectl("get", "node", "node2", "-o", "jsonpath={.metadata.uid}")
-        c.kubectl("create", "--raw", "/apis/machine.keelson.dev/v1alpha1/nodemachines/node2/reset", "-f", "-",
+        uid = c.k("get", "node", "node2", "-o", "jsonpath={.metadata.uid}")
+        c.k("create", "--raw", "/apis/machine.keelson.dev/v1alpha1/nodemachines/node2/reset", "-f", "-",
                   input=json.dumps({"nodeUID": uid, "keepConfiguration": True}))
-        until(lambda: c.kubectl("get", "node", "node2", "-o", "jsonpath={.metadata.uid}"), lambda now: now != uid, 600)
-        stolen_disk.wait_protected(c.kubectl, "node2")
+        until(lambda: c.k("get", "node", "node2", "-o", "jsonpath={.metadata.uid}"), lambda now: now != uid, 600)
+        stolen_disk.wait_protected(c.k, "node2")
         same(stolen_disk.search_image(disk, [SECRET.encode(), token]), set())
     finally:
         c.down()
@@ -107,7 +107,7 @@ def a_protected_disk_is_unlocked_after_its_tpm_was_cleared() -> None:
         tpms.append(subprocess.Popen(["swtpm", "socket", "--tpm2", "--tpmstate", f"dir={chip}", "--ctrl",
                                       f"type=unixio,path={chip}/socket", "--terminate"], cwd=m.dir))
         until((m.dir / chip / "socket").exists, bool)
-        m.start(f"{disk.drive('virtio-blk-pci')} -chardev socket,id=tpm0,path={chip}/socket "
+        m.launch(f"{disk.drive('virtio-blk-pci')} -chardev socket,id=tpm0,path={chip}/socket "
                 "-tpmdev emulator,id=tpm0,chardev=tpm0 -device tpm-crb,tpmdev=tpm0", firmware=True)
     try:
         run("cp", "--sparse=always", m.build / "keelson.img", disk.path)
@@ -115,13 +115,13 @@ def a_protected_disk_is_unlocked_after_its_tpm_was_cleared() -> None:
         (m.dir / "more.yaml").write_text("boot_partition: {remove_secrets: true}\n")
         run(keelson, "config", "put", "--image", disk.path, m.dir / "more.yaml")
         os.truncate(disk.path, 2 << 30)
-        m.kubeconfig, passphrase = m.dir / "admin.kubeconfig", m.dir / "recovery-passphrase.txt"
+        m.credentials, passphrase = m.dir / "admin.kubeconfig", m.dir / "recovery-passphrase.txt"
         boot("before")
         m.wait_ready()
-        m.api.create(thing("Secret", "pw", stringData={"pw": SECRET}))
-        node = m.api.list("nodes")[0]["metadata"]["name"]
-        stolen_disk.wait_protected(m.kubectl, node)
-        m.unplug()
+        m.api().create(thing("Secret", "pw", stringData={"pw": SECRET}))
+        node = m.api().list("nodes")[0]["metadata"]["name"]
+        stolen_disk.wait_protected(m.k, node)
+        m.kill()
         same(stolen_disk.search_image(disk.path, [SECRET.encode(), passphrase.read_bytes().strip()]), set())
 
         boot("after")
@@ -129,12 +129,12 @@ def a_protected_disk_is_unlocked_after_its_tpm_was_cleared() -> None:
         pin = m.wait(r"port 10270 .* pin (sha256//\S{44})")[1]
         m.wait(r"addresses +10\.")
         m.monitor(f"hostfwd_add net0 tcp:127.0.0.1:{port}-:10270")
-        run(keelson, "rescue", "unlock", f"127.0.0.1:{port}", passphrase, "--pin", pin, "--kubeconfig", m.kubeconfig)
+        run(keelson, "rescue", "unlock", f"127.0.0.1:{port}", passphrase, "--pin", pin, "--kubeconfig", m.kubeconfig())
         m.wait_ready()
-        same(base64.b64decode(m.api.get("secret", "pw")["data"]["pw"]).decode(), SECRET)
-        stolen_disk.wait_protected(m.kubectl, node)
+        same(base64.b64decode(m.api().get("secret", "pw")["data"]["pw"]).decode(), SECRET)
+        stolen_disk.wait_protected(m.k, node)
     finally:
-        m.close()
+        m.down()
         for tpm in tpms:
             tpm.kill()
             tpm.wait()

@@ -61,7 +61,7 @@ class Faults:
     def __init__(self):
         self.node = cluster.Cluster(os.path.join(BUILD, "test-faults"), disk="640M", options=["--power-loss", "--direct"])
         self.node.config = "pods: {eviction: {hard: {nodefs.available: 0}}}\n"  # the store is to meet a full disk
-        self.k, self.api, self.inside = self.node.kubectl, self.node.api(), self.node.inside
+        self.k, self.api, self.inside = self.node.k, self.node.api(), self.node.shell
         self.acknowledged = []
 
     def pod(self, name, command, restart="Never", limits="{}", grace=2, more=""):
@@ -284,7 +284,7 @@ class Faults:
             f.write(text)
             f.flush()
             start, _ = self.node.partition(1)
-            subprocess.run(["mcopy", "-o", "-i", f"{self.node.image}@@{start}", f.name, "::/keelson.yaml"], check=True)
+            subprocess.run(["mcopy", "-o", "-i", f"{self.node.disk_image}@@{start}", f.name, "::/keelson.yaml"], check=True)
 
     def fixed_address(self):
         # A prefix that DHCP does not give here.
@@ -316,7 +316,7 @@ class Faults:
         size = int(re.search(r"Block size:\s+(\d+)", blocks[1]).group(1))
         start, _ = self.node.partition(2)
         # Somewhere in the first half of what has been written.
-        with open(self.node.image, "r+b") as disk:
+        with open(self.node.disk_image, "r+b") as disk:
             for block in first[3:40]:
                 disk.seek(start + block * size)
                 data = disk.read(size)
@@ -367,7 +367,7 @@ def main():
                     break
             print(f"# {time.time() - began:.1f} s", flush=True)
         if failed:
-            t.node.show_console()
+            t.node.print_logs()
     finally:
         t.node.down()
     sys.exit(1 if failed else 0)

@@ -20,7 +20,7 @@ PATIENCE = 300
 
 
 def keelson(g: Guest, *words: str) -> str:
-    return subprocess.run([g.build / "keelson", *words, "--kubeconfig", g.kubeconfig], cwd=g.dir, text=True, stdout=subprocess.PIPE,
+    return subprocess.run([g.build / "keelson", *words, "--kubeconfig", g.kubeconfig()], cwd=g.dir, text=True, stdout=subprocess.PIPE,
                           stderr=subprocess.STDOUT).stdout
 
 
@@ -43,7 +43,7 @@ def a_worn_disk_and_a_repair_are_named(g: Guest) -> None:
     g.prepare(size_mib=1024)
     (g.dir / "faults").write_text(f'[inject-error]\nevent = "none"\niotype = "read"\nerrno = "5"\nsector = "{damage(g)}"\n')
     (g.dir / "sata.img").write_bytes(bytes(1 << 20))
-    g.start(f"-drive id=ssd,file=blkdebug:faults:{g.disk.path},format=raw,if=none,cache=unsafe -device nvme,drive=ssd,serial=SSD1,smart_critical_warning=1 "
+    g.launch(f"-drive id=ssd,file=blkdebug:faults:{g.disk.path},format=raw,if=none,cache=unsafe -device nvme,drive=ssd,serial=SSD1,smart_critical_warning=1 "
             "-drive id=sata,file=sata.img,format=raw,if=none -device ide-hd,drive=sata,serial=HDD1", firmware=True)
     g.wait(r"boot ms: .*Ready \d+[,\s]", 900)
     wait_problem(g, r"nvme0n1 .*SSD1.* spare blocks")
@@ -62,14 +62,14 @@ def a_bad_sector_is_named(g: Guest) -> None:
 
 def a_panic_is_named_and_the_reboot_changes_no_other_finding(g: Guest) -> None:
     def findings() -> dict[str, bool]:
-        return {f["reason"]: f.get("acknowledged", False) for f in g.api.get("nodemachine", "node1")["status"]["findings"]}
-    warning = next(f for f in g.api.get("nodemachine", "node1")["status"]["findings"] if f["reason"] == "DiskWarning")
+        return {f["reason"]: f.get("acknowledged", False) for f in g.api().get("nodemachine", "node1")["status"]["findings"]}
+    warning = next(f for f in g.api().get("nodemachine", "node1")["status"]["findings"] if f["reason"] == "DiskWarning")
     assert "Acknowledged" in keelson(g, "acknowledge", "node1", warning["id"])
-    g.load_busybox()
-    g.kubectl("create", "--validate=false", "-f", "-", text=json.dumps(pods.pod("inspector", nodeName=None, **pods.INSPECTOR)))
+    g.load_images("busybox")
+    g.k("create", "--validate=false", "-f", "-", input=json.dumps(pods.pod("inspector", nodeName=None, **pods.INSPECTOR)))
     position = len(g.console())
     incidents.expect("Kernel panic")
-    cluster.retry(lambda: g.kubectl("exec", "inspector", "--", "sh", "-c", "grep -q efi_pstore /proc/modules && sync || exit; "
+    cluster.retry(lambda: g.k("exec", "inspector", "--", "sh", "-c", "grep -q efi_pstore /proc/modules && sync || exit; "
                                     "(sleep 1; echo c >/host/proc/sysrq-trigger) >/dev/null 2>&1 &"), PATIENCE)
     g.wait(r"boot ms: .*Ready \d+[,\s]", 900, position)
     wait_problem(g, "kernel panic: sysrq triggered crash")
@@ -84,4 +84,4 @@ if __name__ == "__main__":
         sys.exit(steps.run([a_worn_disk_and_a_repair_are_named, a_bad_sector_is_named,
                             a_panic_is_named_and_the_reboot_changes_no_other_finding], guest))
     finally:
-        guest.close()
+        guest.down()

@@ -128,7 +128,7 @@ class Steps:
 class FirstLight:
     def __init__(self):
         self.node = cluster.Cluster(os.path.join(BUILD, "test-first-light"), options=("--tpm", "--hardware", "proxmox"))
-        self.k, self.api = self.node.kubectl, self.node.api()
+        self.k, self.api = self.node.k, self.node.api()
 
     # ---- helpers ----
     def get(self, port, path="/", timeout=10):
@@ -228,19 +228,19 @@ class FirstLight:
         assert self.k("exec", name, "--", "cat", "/config/greeting") == "hello from the config map"
         assert self.k("exec", name, "--", "sh", "-c", "echo $GREETING $POD_NAME").split()[-1] == name
         assert self.k("exec", "-i", name, "--", "cat", input="through stdin") == "through stdin"
-        code = subprocess.run(self.node.kubectl_argv("exec", name, "--", "sh", "-c", "exit 7"),
+        code = subprocess.run(self.node.kubectl_argv("node1", "exec", name, "--", "sh", "-c", "exit 7"),
                               capture_output=True, timeout=DEADLINE).returncode
         assert code == 7, f"exit code {code}"
 
     def terminal(self):
         name = self.pods()[0]["metadata"]["name"]
-        out = subprocess.run(["script", "-qec", " ".join(self.node.kubectl_argv("exec", "-it", name, "--", "tty")), "/dev/null"],
+        out = subprocess.run(["script", "-qec", " ".join(self.node.kubectl_argv("node1", "exec", "-it", name, "--", "tty")), "/dev/null"],
                              capture_output=True, timeout=DEADLINE, text=True, stdin=subprocess.DEVNULL).stdout
         assert "/dev/pts/" in out, out
 
     def port_forward(self):
         port = cluster.free_port()
-        p = subprocess.Popen(self.node.kubectl_argv("port-forward", "service/web", f"{port}:80"),
+        p = subprocess.Popen(self.node.kubectl_argv("node1", "port-forward", "service/web", f"{port}:80"),
                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         try:
             line = p.stdout.readline()
@@ -323,7 +323,7 @@ class FirstLight:
             ("apiVersion: v1\nkind: Pod\nmetadata: {name: BAD_NAME}\nspec: {containers: [{name: a, image: b}]}", "RFC 1123"),
             ("apiVersion: v1\nkind: Pod\nmetadata: {name: x}\nspec: {containers: []}", "spec.containers"),
         ):
-            r = subprocess.run(self.node.kubectl_argv("create", "-f", "-"), input=body, text=True,
+            r = subprocess.run(self.node.kubectl_argv("node1", "create", "-f", "-"), input=body, text=True,
                                capture_output=True, timeout=DEADLINE)
             assert r.returncode != 0 and words in r.stderr, r.stderr
         assert "NotFound" in self.k("get", "pod", "x", check=False)
@@ -331,7 +331,7 @@ class FirstLight:
     def power_cut_and_return(self):
         before = {p["metadata"]["uid"] for p in self.pods()}
         self.k("rollout", "status", "statefulset/db", "--timeout=120s", timeout=130)
-        until(lambda: self.node.inside("cat /data/log; sync", "db-0"), lambda log: log == "started\n")
+        until(lambda: self.node.shell("cat /data/log; sync", "db-0"), lambda log: log == "started\n")
         more = "head -c 15000000 /dev/zero > /data/more 2>/dev/null; stat -c %s /data/more; rm /data/more"
         assert int(self.k("exec", "db-0", "--", "sh", "-c", more)) < 10 << 20, "a volume is larger than its claim"
         ids = ("get", "node", "node1", "-o", "jsonpath={.status.nodeInfo.machineID} {.status.nodeInfo.bootID}")
@@ -342,7 +342,7 @@ class FirstLight:
         assert self.k(*ids).split()[0] == machine, "the same machine"
         self.k("rollout", "status", "deployment/web", "--timeout=240s", timeout=250)
         assert {p["metadata"]["uid"] for p in self.pods()} == before, "the same pods"
-        cluster.retry(lambda: self.expect(self.node.inside("cat /data/log", "db-0") == "started\nstarted\n", "its volume remembers"))
+        cluster.retry(lambda: self.expect(self.node.shell("cat /data/log", "db-0") == "started\nstarted\n", "its volume remembers"))
         cluster.retry(lambda: self.expect("v1" in self.get(self.node_port()), "v1 answers"))
 
     def nothing_is_left_after_deletion(self):
@@ -395,7 +395,7 @@ def main():
         ):
             s.run(name, fn)
         if s.failed:
-            t.node.show_console()
+            t.node.print_logs()
     finally:
         t.shutdown()
     sys.exit(1 if s.failed else 0)

@@ -61,7 +61,7 @@ class FlashedMachine:
         return dict(nodes[0])
 
     def sh(self, name: str, script: str) -> str:
-        return str(cluster.retry(lambda: self.c.inside(script, name)))
+        return str(cluster.retry(lambda: self.c.shell(script, name)))
 
     def fetch(self) -> str:
         def once() -> str:
@@ -87,10 +87,7 @@ class FlashedMachine:
             expect(node["status"]["nodeInfo"]["systemUUID"].startswith("6b65656c-736f-4e00-8000-"), node["status"]["nodeInfo"])
 
     def serve(self) -> None:
-        images = os.path.join(cluster.BUILD, "test-images")
-        subprocess.run([os.path.join(cluster.IMAGES, "make"), images], check=True, stdout=subprocess.DEVNULL)
-        subprocess.run(["tar", "-C", f"{images}/busybox", "-cf", self.home / "busybox.tar", "."], check=True)
-        self.c.tool("load", str(self.home / "busybox.tar"))
+        self.c.load_images("busybox")
         for item in workload(self.name):
             self.c.api().create(item)
         self.page = self.fetch()
@@ -157,7 +154,7 @@ class FlashedMachine:
                     step()
                 except Exception as e:
                     print(f"not ok {self.profile}: {name}: {e!r:.2500}", flush=True)
-                    self.c.show_console()
+                    self.c.print_logs()
                     return False
                 print(f"ok {self.profile}: {name}\n# {time.time() - began:.1f} s", flush=True)
             return True

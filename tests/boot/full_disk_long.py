@@ -34,13 +34,13 @@ disk = pc.flash("pc", size_mib=512, config=signed.config())
 
 def send(verb: str, *objects: Object) -> str:
     try:
-        return pc.kubectl(verb, "--validate=false", "-f", "-", text="\n".join(map(json.dumps, objects)))
+        return pc.k(verb, "--validate=false", "-f", "-", input="\n".join(map(json.dumps, objects)))
     except RuntimeError as e:
         return str(e)
 
 
 def get(*words: str) -> Any:
-    return json.loads(cluster.retry(lambda: pc.kubectl("get", *words, "-o", "json"), 200))
+    return json.loads(cluster.retry(lambda: pc.k("get", *words, "-o", "json"), 200))
 
 
 def create() -> str:
@@ -56,16 +56,16 @@ def configure(max_pods: int) -> None:
 
 
 def inside(name: str, script: str) -> str:
-    return pc.kubectl("exec", name, "--", "sh", "-c", script)
+    return pc.k("exec", name, "--", "sh", "-c", script)
 
 
 def condition(kind: str) -> str:
-    return next((str(c["status"]) for c in pc.api.get("node", "pc")["status"]["conditions"] if c["type"] == kind), "")
+    return next((str(c["status"]) for c in pc.api().get("node", "pc")["status"]["conditions"] if c["type"] == kind), "")
 
 
 def wait_recorded() -> None:
-    until(lambda: pc.api.logs("recorder"), lambda log: "ended" in log, 200)
-    same(pc.api.logs("recorder").count("quota exceeded"), 2)
+    until(lambda: pc.api().logs("recorder"), lambda log: "ended" in log, 200)
+    same(pc.api().logs("recorder").count("quota exceeded"), 2)
     until(lambda: condition("HostPathsFull"), lambda status: status == "True", 200)
 
 
@@ -73,8 +73,8 @@ def node_works(max_pods: int) -> None:
     expect("created" in create(), "a new object is refused")
     configure(max_pods)
     inside("data", "fallocate -l 59M /v/rows")
-    pc.api.create(pod(f"critical{max_pods}", "echo x >/written", nodeName="pc", restartPolicy="Never", priorityClassName="system-node-critical"))
-    until(lambda: pc.api.get("pod", f"critical{max_pods}")["status"]["phase"], lambda phase: phase == "Succeeded", 200)
+    pc.api().create(pod(f"critical{max_pods}", "echo x >/written", nodeName="pc", restartPolicy="Never", priorityClassName="system-node-critical"))
+    until(lambda: pc.api().get("pod", f"critical{max_pods}")["status"]["phase"], lambda phase: phase == "Succeeded", 200)
     free, size = map(int, inside("data", "stat -f -c '%a %b' /").split())
     expect(free > size // 10 and condition("DiskPressure") == "False", f"{free} of {size} blocks are free")
     inside("data", "rm /v/rows")
@@ -86,12 +86,12 @@ def earlier_files() -> None:
     run("debugfs", "-w", "-f", "-", disk.state, input="".join(f"mkdir host{path}\n" for path in ("", "/mnt", "/mnt/media", "/mnt/media/old")) +
         f"cd host/mnt/media/old\nwrite {pc.dir}/film film\nsymlink link film\nsif link uid 7\nmknod pipe p\nsif pipe mode 010640\n")
     expect(subprocess.run(["e2fsck", "-fy", disk.state], capture_output=True).returncode in (0, 1), "debugfs does not count quota")
-    pc.start(disk.drive("virtio-blk-pci"))
+    pc.launch(disk.drive("virtio-blk-pci"))
     pc.wait_ready()
-    pc.load_busybox()
+    pc.load_images("busybox")
     send("create", claim("data", "60Mi"), with_claim("data", "sleep 10000"),
          pod("recorder", f"until [ -e /v/go ]; do sleep 1; done; {RECORD}", MEDIA, nodeName="pc", terminationGracePeriodSeconds=1))
-    pc.kubectl("wait", "--for=condition=Ready", "pod/data", "pod/recorder", "--timeout=200s")
+    pc.k("wait", "--for=condition=Ready", "pod/data", "pod/recorder", "--timeout=200s")
     same(inside("recorder", "cd /v; mkdir new; for f in film link pipe; do ln old/$f new/$f; done; head -c 4 new/link; stat -c ' %u' new/link; "
                             "stat -c '%F %a' new/pipe; rm -r new"), "film 7\nfifo 640\n")
 
@@ -103,20 +103,20 @@ def host_paths_stop() -> None:
     expect("quota exceeded" in said and free > inodes // 20, said)
     inside("recorder", "rm -r /v/many; touch /v/go")
     wait_recorded()
-    health = subprocess.run([pc.build / "keelson", "health", "--kubeconfig", pc.kubeconfig], capture_output=True, text=True)
+    health = subprocess.run([pc.build / "keelson", "health", "--kubeconfig", pc.kubeconfig()], capture_output=True, text=True)
     expect(health.returncode == 1 and "have reached their quota" in health.stdout, health)
-    expect("HostPathsFull" in pc.kubectl("get", "events"), "there is no event")
+    expect("HostPathsFull" in pc.k("get", "events"), "there is no event")
     node_works(40)
 
 
 def limit_is_lifted() -> None:
     """a shutdown leaves no limit that an earlier release would keep, and the next boot sets it before pods write"""
-    pc.power_off()
+    pc.stop()
     project = re.search(r"Project: +(\d+)", run("debugfs", "-R", "stat host", disk.state))
     assert project
     _, used, _, limit, *_ = run("debugfs", "-R", f"get_quota project {project[1]}", disk.state).splitlines()[-1].split()
     expect(int(used) > 4 << 20 and int(limit) == 0, (used, limit))
-    pc.start(disk.drive("virtio-blk-pci"))
+    pc.launch(disk.drive("virtio-blk-pci"))
     pc.wait_ready()
     until(lambda: inside("recorder", "echo up") + inside("data", "echo up"), bool, 200)
     wait_recorded()
@@ -129,19 +129,19 @@ def fills() -> None:
     """a privileged pod fills the state partition; the console and the Node say so, and no pod is evicted"""
     send("create", pod("host", volume={"hostPath": {"path": "/data/fill", "type": "DirectoryOrCreate"}}, nodeName="pc",
                        container={"securityContext": {"privileged": True}}, priorityClassName="system-node-critical"))
-    pc.kubectl("wait", "--for=condition=Ready", "pod/host", "--timeout=200s")
+    pc.k("wait", "--for=condition=Ready", "pod/host", "--timeout=200s")
     inside("data", "fallocate -l 59M /v/rows")
     inside("host", FILL)
     pc.wait(FULL)
     expect(FULL in create(), "a new object is accepted")
-    until(lambda: str(pc.api.get("node", "pc")["status"]["conditions"]), lambda said: re.search(r"volumes hold 59Mi, pods 0Mi, hostPaths \d\d+Mi", said), 200)
-    same(pc.api.get("pod", "recorder")["status"]["phase"], "Running")
+    until(lambda: str(pc.api().get("node", "pc")["status"]["conditions"]), lambda said: re.search(r"volumes hold 59Mi, pods 0Mi, hostPaths \d\d+Mi", said), 200)
+    same(pc.api().get("pod", "recorder")["status"]["phase"], "Running")
 
 
 def reboots() -> None:
     """after a power cut the node is Ready again, and still rejects new objects"""
     boot_id = get("node", "pc")["status"]["nodeInfo"]["bootID"]
-    pc.start(disk.drive("virtio-blk-pci"))
+    pc.launch(disk.drive("virtio-blk-pci"))
     pc.wait_ready()
     until(lambda: get("node", "pc")["status"]["nodeInfo"]["bootID"], lambda now: now != boot_id, 200)
     expect(FULL in create(), "a new object is accepted")
@@ -154,7 +154,7 @@ def configuration() -> None:
 
 def upgrade() -> None:
     """a release and an Upgrade are refused, with the reason"""
-    uploaded = releases.upload(pc.kubeconfig, "pc", signed.make_small(releases.newer(1), kernel_bytes=20 << 20))
+    uploaded = releases.upload(pc.kubeconfig(), "pc", signed.make_small(releases.newer(1), kernel_bytes=20 << 20))
     expect(uploaded.returncode and "space" in uploaded.stderr.lower(), uploaded)
     said = send("create", thing("Upgrade", "next", VERSION, spec={"version": releases.newer(1)}))
     expect(FULL in said, said)
@@ -162,11 +162,11 @@ def upgrade() -> None:
 
 def recovers() -> None:
     """pods and claims are deleted, and the room comes back"""
-    pc.kubectl("delete", "pod/host", "--timeout=200s")
-    pc.kubectl("delete", "pod/data", "pvc/data", "--timeout=200s")
+    pc.k("delete", "pod/host", "--timeout=200s")
+    pc.k("delete", "pod/data", "pvc/data", "--timeout=200s")
     until(lambda: get("pv")["items"], lambda items: not items, 200)
     until(create, lambda said: "created" in said, 200)
-    pc.kubectl("get", "--raw", "/readyz")
+    pc.k("get", "--raw", "/readyz")
 
 
 try:
@@ -176,5 +176,5 @@ try:
     if not passed:
         print("".join(f"# {line}\n" for line in pc.console().splitlines()[-40:]))
 finally:
-    pc.close()
+    pc.down()
 sys.exit(not passed)

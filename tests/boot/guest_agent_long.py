@@ -51,11 +51,11 @@ class Machine(Pc):
 
 
 def the_agent_of_the_guide_responds(m: Machine) -> None:
-    m.start(f"{m.disk.drive('virtio-blk-pci')} {PORT}", append="no_timer_check")
+    m.launch(f"{m.disk.drive('virtio-blk-pci')} {PORT}", append="no_timer_check")
     m.wait_ready()
-    run(m.build / "keelson", "image", "load", "--kubeconfig", m.kubeconfig, m.archive)
+    run(m.build / "keelson", "image", "load", "--kubeconfig", m.kubeconfig(), m.archive)
     shell = pages.Shell(str(m.dir))
-    shell.env.update(KUBECONFIG=str(m.kubeconfig), IMAGE=IMAGE)
+    shell.env.update(KUBECONFIG=str(m.kubeconfig()), IMAGE=IMAGE)
     shell.run("docs/install/guest-agent.md", "Run the QEMU guest agent")
     shell.check_all_run("tests/boot/guest_agent_long.py")
     with contextlib.chdir(m.dir):  # a socket's path is short
@@ -66,7 +66,7 @@ def the_agent_of_the_guide_responds(m: Machine) -> None:
 def it_reports_the_name_and_the_address_of_the_node(m: Machine) -> None:
     same(m.query("guest-get-host-name"), {"return": {"host-name": "node1"}})
     reported = {a["ip-address"] for nic in m.query("guest-network-get-interfaces")["return"] for a in nic.get("ip-addresses", [])}
-    own = {a["address"] for a in m.api.get("node", "node1")["status"]["addresses"] if a["type"] == "InternalIP"}
+    own = {a["address"] for a in m.api().get("node", "node1")["status"]["addresses"] if a["type"] == "InternalIP"}
     assert own and own <= reported, (own, reported)
 
 
@@ -86,7 +86,7 @@ def it_reboots_the_node_and_returns(m: Machine) -> None:
 def the_node_runs_a_first_app(m: Machine) -> None:
     ingress = f"127.0.0.1:{cluster.free_port()}"
     m.monitor(f"hostfwd_add net0 tcp:{ingress}-:80")
-    first_app.check("docs/install/guest-agent.md", m.kubeconfig, ingress)
+    first_app.check("docs/install/guest-agent.md", m.kubeconfig(), ingress)
 
 
 def it_shuts_the_node_down_cleanly(m: Machine) -> None:
@@ -107,4 +107,4 @@ if __name__ == "__main__":
                 it_reports_the_name_and_the_address_of_the_node, it_neither_runs_commands_nor_freezes,
                 it_reboots_the_node_and_returns, the_node_runs_a_first_app, it_shuts_the_node_down_cleanly], machine))
         finally:
-            machine.close()
+            machine.down()

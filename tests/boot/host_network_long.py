@@ -29,12 +29,12 @@ def right(offset: float) -> bool:
 
 
 def kubelet_answers(node: str) -> None:
-    cluster.retry(lambda: founder.kubectl("get", "--raw", f"/api/v1/nodes/{node}/proxy/healthz"), 300, 3)
+    cluster.retry(lambda: founder.k("get", "--raw", f"/api/v1/nodes/{node}/proxy/healthz"), 300, 3)
 
 
 def founded_ahead() -> None:
     """a node makes its own CA five years ahead, with a static address on the port that has the cable"""
-    founder.flash(example("networking/host-network.md", "gateway: 192.0.2.1") + "  ntp: [192.0.2.1]\n", with_ca=False)
+    founder.configure(example("networking/host-network.md", "gateway: 192.0.2.1") + "  ntp: [192.0.2.1]\n", with_ca=False)
     founder.boot(rtc=time.strftime("%Y-%m-%d", time.gmtime(time.time() + 5 * YEAR - 30 * 86400)), unplugged=(1,))
     founder.wait(r"Ready \d+")
     cluster.retry(lambda: founder.sh("mcopy -n -i disk@@1M ::/admin.kubeconfig ."))
@@ -43,19 +43,19 @@ def founded_ahead() -> None:
 
 def worker_joins() -> None:
     """a worker with a dead battery and no NTP joins it, once its NIC is hot-plugged"""
-    founder.kubectl("create", "--validate=false", "-f", "-", input=json.dumps({
+    founder.k("create", "--validate=false", "-f", "-", input=json.dumps({
         "apiVersion": "v1", "kind": "Secret", "type": "bootstrap.kubernetes.io/token",
         "metadata": {"name": "bootstrap-token-abcdef", "namespace": "kube-system"},
         "stringData": {"token-id": TOKEN[:6], "token-secret": TOKEN[7:], "usage-bootstrap-authentication": "true",
                        "usage-bootstrap-signing": "true", "auth-extra-groups": "system:bootstrappers:kubeadm:default-node-token"}}))
-    worker.flash(f"network:\n  ntp: [192.0.2.99]\njoin:\n  role: worker\n  token: {TOKEN}\n"
+    worker.configure(f"network:\n  ntp: [192.0.2.99]\njoin:\n  role: worker\n  token: {TOKEN}\n"
                  f"  endpoints: ['{ADDRESS}:6443']\n", with_ca=False)
     worker.boot(rtc="2000-01-01", absent=(3,))
     worker.wait("no address yet: no wired NIC found")
     worker.monitor(f"device_add {worker.device(3)}")
     worker.wait(r"Ready \d+")
     kubelet_answers("worker")
-    founder.kubectl("delete", "secret", "-n", "kube-system", "bootstrap-token-abcdef")
+    founder.k("delete", "secret", "-n", "kube-system", "bootstrap-token-abcdef")
 
 
 def corrected() -> None:
@@ -72,11 +72,11 @@ def corrected() -> None:
 def lease_remembered() -> None:
     """the worker reboots with its saved lease while the DHCP server is down"""
     dhcp.stop()
-    worker.power_off()
+    worker.kill()
     worker.boot(rtc="2000-01-01")
     worker.wait(r"addresses +192\.0\.2\.20")
     worker.wait(r"Ready \d+")
-    worker.power_off()
+    worker.kill()
 
 
 def saved_time() -> None:
@@ -84,7 +84,7 @@ def saved_time() -> None:
     ntp.silent = True
     for rtc, good in ((f"{time.gmtime().tm_year + 3}-01-01", lambda offset: offset > YEAR), ("utc", right),
                       ("2000-01-01", lambda offset: -1800 < offset < 60)):
-        founder.power_off()
+        founder.kill()
         founder.boot(rtc=rtc, unplugged=(2,))
         founder.wait(r"Ready \d+")
         founder.wait_offset("founder", good)

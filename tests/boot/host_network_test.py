@@ -28,7 +28,7 @@ RESTARTS = "(keys|control|front|node|dns) exited and is restarted"
 @incidents.allowed(RESTARTS)
 def dead_battery() -> None:
     """with a clock from 2000 and no NTP, admin.kubeconfig works over a VLAN on a bond"""
-    guest.flash(example("networking/host-network.md", "bond0") +
+    guest.configure(example("networking/host-network.md", "bond0") +
                 example("operate/time.md", "ntp.lan.test").removeprefix("network:\n"))
     guest.boot(rtc="2000-01-01")
     guest.wait(r"Ready \d+")

@@ -22,20 +22,20 @@ class Machine(slots.Node):
         self.image = self.disk
 
     def new_stick(self, install: str) -> None:
-        self.unplug()
+        self.kill()
         self.stick, config = self.image.copy("stick"), self.dir / "stick.yaml"
         config.write_text((self.dir / "node1/keelson.yaml").read_text() + f"install: {install}\n")
         run(self.build / "keelson", "config", "put", "--image", self.stick.path, config)
 
     def start_stick(self, devices: str) -> None:
         """Without firmware, so every restart is the stick's."""
-        self.start(f"{self.stick.drive('virtio-blk-pci,serial=stick')} {devices}", append="keelson.disk=/dev/vda")
+        self.launch(f"{self.stick.drive('virtio-blk-pci,serial=stick')} {devices}", append="keelson.disk=/dev/vda")
 
     def large_sectors(self) -> str:
         return self.disk.drive(f"virtio-blk-pci,serial=inner,bootindex=1,{installer.LARGE_SECTORS}")
 
     def power_on(self) -> None:
-        self.start(self.large_sectors(), firmware=True)
+        self.launch(self.large_sectors(), firmware=True)
 
 
 def written(disk: Disk) -> int:
@@ -66,7 +66,7 @@ def after_a_power_cut_it_installs_again_and_then_neither_writes_nor_restarts_for
     m.start_stick(disk.drive("ide-hd,serial=inner"))
     m.wait("Keelson: writing /dev/sda")
     until(lambda: disk.path.stat().st_blocks * 512, lambda size: size > 20 * MIB, 300)
-    m.unplug()
+    m.kill()
     assert disk.path.read_bytes()[:20].startswith(b"Keelson is being"), "the power was cut too late"
     m.start_stick(disk.drive("ide-hd,serial=inner"))
     m.wait("Keelson: installed on /dev/sda")
@@ -84,7 +84,7 @@ def with_wipe_a_disk_with_large_sectors_is_installed(m: Machine) -> None:
     m.power_on()
     m.wait_ready()
     m.uid = until(lambda: m.get("nodes"), bool)["metadata"]["uid"]
-    m.kubectl("create", "configmap", "kept")
+    m.k("create", "configmap", "kept")
 
 
 def the_installed_node_is_upgraded(m: Machine) -> None:
@@ -94,13 +94,13 @@ def the_installed_node_is_upgraded(m: Machine) -> None:
 
 def a_stick_that_boots_first_hands_over_to_the_disk_which_has_been_enlarged(m: Machine) -> None:
     version = m.status()["version"]
-    m.power_off()
+    m.stop()
     os.truncate(m.disk.path, 2048 * MIB)
-    m.start(f"-device qemu-xhci {m.stick.drive('usb-storage,bootindex=0')} {m.large_sectors()}", firmware=True)
+    m.launch(f"-device qemu-xhci {m.stick.drive('usb-storage,bootindex=0')} {m.large_sectors()}", firmware=True)
     m.wait_ready(after=m.wait("Keelson: installed on /dev/vda").end())
     assert "Keelson: writing" not in m.console() and re.search(f"Keelson {version}\\s", m.console())
-    same(m.kubectl("get", "configmap", "kept", "-o", "name"), "configmap/kept\n")
-    m.power_off()
+    same(m.k("get", "configmap", "kept", "-o", "name"), "configmap/kept\n")
+    m.stop()
     installer.check_file_systems(m.disk, 4096)
     assert installer.partitions(m.disk, 4096)[1][1] > 1500 * MIB
 
@@ -115,4 +115,4 @@ if __name__ == "__main__":
     try:
         sys.exit(steps.run([s for s in STEPS if any(word in s.__name__ for word in sys.argv[1:] or [""])], machine))
     finally:
-        machine.close()
+        machine.down()

@@ -59,8 +59,8 @@ class Machine(Pc):
         shell = self.shell = pages.Shell(str(self.dir))
         shell.run(PAGE, "1. Prepare the image")
         shell.run(PAGE, "Erase a disk that holds data")
-        self.kubeconfig, self.stick = shell.dir / "admin.kubeconfig", Disk(shell.dir / "installer.img")
-        self.kubeconfig.write_text(self.kubeconfig.read_text().replace("192.0.2.10:6443", f"127.0.0.1:{self.port}"))
+        self.credentials, self.stick = shell.dir / "admin.kubeconfig", Disk(shell.dir / "installer.img")
+        self.kubeconfig().write_text(self.kubeconfig().read_text().replace("192.0.2.10:6443", f"127.0.0.1:{self.port}"))
         os.truncate(self.stick.path, 512 * MIB)
         self.target, self.other = empty_disk(self, "target", 2048), empty_disk(self, "other", 3072)
         run("fdisk", "-b", "4096", self.target.path, input="g\nn\n\n\n+100M\nn\n\n\n\nw\n")
@@ -69,7 +69,7 @@ class Machine(Pc):
 def an_ambiguous_match_lists_the_disks_and_writes_nothing(m: Machine) -> None:
     m.prepare()
     before = [d.path.stat().st_mtime_ns for d in (m.target, m.other)]
-    m.start(f"-device qemu-xhci {m.stick.drive('usb-storage,bootindex=0')} {m.other.drive('usb-storage,id=usb2,serial=U2')} "
+    m.launch(f"-device qemu-xhci {m.stick.drive('usb-storage,bootindex=0')} {m.other.drive('usb-storage,id=usb2,serial=U2')} "
             f"{m.target.drive(f'nvme,serial=N1,bootindex=1,{LARGE_SECTORS}')}", firmware=True)
     m.wait("not installing: install.disk matches 2 disks")
     m.wait(r"/dev/nvme0n1 +2\.1G +QEMU NVMe Ctrl +N1 +other data \(matches\)")
@@ -83,13 +83,13 @@ def the_only_match_is_installed_and_boots_with_the_stick_still_first(m: Machine)
     restarted = m.wait("Keelson: installed on /dev/nvme0n1").end()
     m.wait_ready(after=restarted)
     assert not re.search("install", m.console().split("Keelson: restarting")[1]), m.console()[restarted:]
-    disks = until(lambda: m.api.get("nodemachine", "node1")["status"].get("disks"), bool)
+    disks = until(lambda: m.api().get("nodemachine", "node1")["status"].get("disks"), bool)
     same([(d["serial"], d["sectorBytes"]) for d in disks if d.get("system")], [("N1", 4096)])
     assert "no system image" not in m.console() and "checking the state partition" not in m.console()
 
 
 def the_disk_is_sound_and_has_its_own_guids_and_configuration(m: Machine) -> None:
-    m.power_off()
+    m.stop()
     check_file_systems(m.target, 4096)
     assert not has_active_mbr(m.target) and not has_active_mbr(m.stick)
     assert not {p[2] for p in partitions(m.target, 4096)} & {p[2] for p in partitions(m.stick, 512)}
@@ -110,7 +110,7 @@ def installer_initramfs(m: Pc) -> Path:
 def the_setup_page_installs_with_curl(m: Machine) -> None:
     disk, small = empty_disk(m, "used", 1024), empty_disk(m, "small", 16)
     run("fdisk", disk.path, input="g\nw\n")
-    m.start(f"-no-reboot {disk.drive('virtio-blk-pci,serial=V1')} {small.drive('virtio-blk-pci')}", memory_mib=768,
+    m.launch(f"-no-reboot {disk.drive('virtio-blk-pci,serial=V1')} {small.drive('virtio-blk-pci')}", memory_mib=768,
             initramfs=installer_initramfs(m), append="keelson.bios=")  # as GRUB starts it
     shown = m.wait(r"setup page  https://10.0.2.15:6443\s+code +(\S+)\s+fingerprint \w{64}\s+curl pin +(\S+)\s")
     m.shell.env.update(SERVER=f"https://127.0.0.1:{m.port}", CODE=shown[1], PIN=shown[2])
@@ -135,4 +135,4 @@ if __name__ == "__main__":
                             the_disk_is_sound_and_has_its_own_guids_and_configuration,
                             the_setup_page_installs_with_curl], machine))
     finally:
-        machine.close()
+        machine.down()

@@ -22,8 +22,8 @@ class Machine(UefiMachine):
         self.unconfigured = make_media(shell.dir / "build", "iso")
         shell.run("docs/install/iso.md", "1. Configure the ISO")
         shell.check_all_run("tests/boot/iso_long.py")
-        self.kubeconfig, self.iso = shell.dir / "admin.kubeconfig", shell.dir / "node1.iso"
-        self.kubeconfig.write_text(self.kubeconfig.read_text().replace("192.0.2.10:6443", f"127.0.0.1:{self.port}"))
+        self.credentials, self.iso = shell.dir / "admin.kubeconfig", shell.dir / "node1.iso"
+        self.kubeconfig().write_text(self.kubeconfig().read_text().replace("192.0.2.10:6443", f"127.0.0.1:{self.port}"))
 
 
 def reproducible(m: Machine) -> None:
@@ -42,7 +42,7 @@ def cd(m: Machine) -> None:
     m.wait_ready(after=m.wait("Keelson: installed on /dev/vda", SLOW).end())
     same(m.run_deployment("node1"), "running\n")
     assert "no system image" not in m.console()
-    m.power_off()
+    m.stop()
     check_file_systems(disk, 512)
 
 
@@ -54,7 +54,7 @@ def stick(m: Machine) -> None:
     m.reset_firmware()
     m.switch_on(f"-device qemu-xhci {usb.drive('usb-storage,bootindex=0')} {disk.drive('nvme,serial=N1,bootindex=1')}")
     m.wait_ready(after=m.wait("Keelson: installed on /dev/nvme0n1", SLOW).end())
-    same(m.kubectl("get", "nodes", "-o", "name"), "node/node1\n")
+    same(m.k("get", "nodes", "-o", "name"), "node/node1\n")
     same(usb.path.stat().st_mtime_ns, before)
     assert "install:" not in run("mtype", "-i", f"{disk.path}@@1M", "::keelson.yaml")
 

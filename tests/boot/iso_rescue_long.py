@@ -38,7 +38,7 @@ class Machine(Pc):
         super().__init__(Path(cluster.BUILD, "test-iso-rescue"))
         self.port = 6443  # the test has a network namespace of its own
         self.disk, self.data = Disk(self.dir / "node1.img"), Disk(self.dir / "data.img")
-        self.kubeconfig, self.downloads = self.dir / "node1/admin.kubeconfig", self.dir / "downloads"
+        self.credentials, self.downloads = self.dir / "node1/admin.kubeconfig", self.dir / "downloads"
         self.iso = make_media(self.dir, "iso")
         self.tpm: subprocess.Popen[bytes] | None = None
         self.page = SetupPage()
@@ -53,7 +53,7 @@ class Machine(Pc):
         (self.dir / "tpm/socket").unlink(missing_ok=True)
         self.tpm = subprocess.Popen("swtpm socket --tpm2 --tpmstate dir=tpm --ctrl type=unixio,path=tpm/socket".split(), cwd=self.dir)
         until((self.dir / "tpm/socket").exists)
-        self.start(f"-device VGA {TPM} -drive id=cd,file={self.iso},format=raw,if=none,media=cdrom "
+        self.launch(f"-device VGA {TPM} -drive id=cd,file={self.iso},format=raw,if=none,media=cdrom "
                    f"-device ide-cd,drive=cd,bootindex=0 {drives}", firmware=not bios, bios=bios, memory_mib=1024)
         self.wait(r"(?s)Reinstall or restore.* in \d ?s", SLOW)
         for key in ("down", "ret") if bios else ():
@@ -61,7 +61,7 @@ class Machine(Pc):
         self.monitor(f"hostfwd_add net0 tcp:127.0.0.1:{PORT}-10.0.2.15:{PORT}")
 
     def switch_off(self) -> None:
-        self.unplug()
+        self.kill()
         if self.tpm:
             self.tpm.terminate()
             self.tpm.wait()
@@ -119,25 +119,25 @@ class Machine(Pc):
         same(self.page.problems(), [])
         self.page.driver.get("about:blank")
         self.wait("boot ms: ", SLOW, installed.end())
-        retry(lambda: self.kubectl("wait", "--for=condition=Ready", "node/node1"), SLOW, pause=2)
+        retry(lambda: self.k("wait", "--for=condition=Ready", "node/node1"), SLOW, pause=2)
         assert "no system image" not in self.console()
 
     def data_disk(self) -> dict[str, str]:
-        return until(lambda: dict(self.api.get("nodemachine", "node1").get("status", {}).get("dataDisks", [{}])[0]),
+        return until(lambda: dict(self.api().get("nodemachine", "node1").get("status", {}).get("dataDisks", [{}])[0]),
                      lambda disk: disk.get("phase") == "Ready", SLOW)
 
     def apply_workload(self) -> None:
         writer = pod("writer", nodeName="", container={"volumeMounts": [{"name": name, "mountPath": f"/{name}"} for name in PLACES]})
         writer["spec"]["volumes"] = [*({"name": name, "persistentVolumeClaim": {"claimName": name}} for name in CLASSES),
                                      {"name": "host", "hostPath": {"path": "/mnt"}}]
-        self.api.apply(thing("StorageClass", "bulk", "storage.k8s.io/v1", provisioner="machine.keelson.dev/local",
+        self.api().apply(thing("StorageClass", "bulk", "storage.k8s.io/v1", provisioner="machine.keelson.dev/local",
                              parameters={"disk": "bulk"}, volumeBindingMode="WaitForFirstConsumer"),
                        *(thing("PersistentVolumeClaim", name, spec={"storageClassName": CLASSES[name], "accessModes": ["ReadWriteOnce"],
                                                                     "resources": {"requests": {"storage": "8Mi"}}}) for name in CLASSES),
                        writer)
 
     def in_pod(self, script: str) -> str:
-        return retry(lambda: pod_exec.run(self.api, "writer", "sh", "-c", script), 300, pause=2)
+        return retry(lambda: pod_exec.run(self.api(), "writer", "sh", "-c", script), 300, pause=2)
 
     def pod_has_its_data(self) -> None:
         same(self.in_pod("cat " + " ".join(f"/{name}/note" for name in PLACES)).split(), list(PLACES))
@@ -146,13 +146,13 @@ class Machine(Pc):
 def a_node_has_volumes_on_two_disks(m: Machine) -> None:
     m.flash("node1", 2048, "storage: {data_disks: {bulk: {disk: {serial: DATA}}}}\n")
     m.data.path.write_bytes(bytes(128 * MIB))
-    m.start(m.drives())
+    m.launch(m.drives())
     m.wait_ready()
-    m.load_busybox()
+    m.load_images("busybox")
     m.data_disk()
     m.apply_workload()
     m.in_pod(f"for v in {' '.join(PLACES)}; do echo $v >/$v/note; seq 9000 >/$v/photo; done")
-    m.power_off()
+    m.stop()
 
 
 def the_setup_page_leads_to_the_rescue_page(m: Machine) -> None:
@@ -203,10 +203,10 @@ def it_starts_with_a_corrected_file_and_an_empty_store(m: Machine) -> None:
         m.page.pick(choice)
     m.page.picture("reinstall")
     m.reinstall()
-    same(m.api.list("persistentvolumes"), [])
+    same(m.api().list("persistentvolumes"), [])
     shell = pages.Shell(str(m.dir))
     for claim, directory in ("album", "/state/volumes"), ("archive", m.data_disk()["path"]):
-        shell.env.update(KUBECONFIG=str(m.kubeconfig), NODE="node1", NAMESPACE="default", CLAIM=claim, VOLUME=volumes[claim],
+        shell.env.update(KUBECONFIG=str(m.kubeconfig()), NODE="node1", NAMESPACE="default", CLAIM=claim, VOLUME=volumes[claim],
                          SIZE="8Mi", CLASS=CLASSES[claim], DIRECTORY=directory)
         shell.run(GUIDE, "Start with an empty store")
     shell.check_all_run("tests/boot/iso_rescue_long.py")
@@ -215,11 +215,11 @@ def it_starts_with_a_corrected_file_and_an_empty_store(m: Machine) -> None:
 
 
 def its_keys_are_sealed_and_it_has_a_backup(m: Machine) -> None:
-    stolen_disk.wait_protected(m.kubectl, "node1")
-    m.api.apply(thing("Backup", "local", "machine.keelson.dev/v1alpha1", spec={"encryptAtRest": True}))
-    until(lambda: m.api.get("backups.machine.keelson.dev", "local").get("status", {}).get("phase") == "Ready", seconds=300)
-    m.api.apply(thing("ConfigMap", "later"))
-    m.power_off()
+    stolen_disk.wait_protected(m.k, "node1")
+    m.api().apply(thing("Backup", "local", "machine.keelson.dev/v1alpha1", spec={"encryptAtRest": True}))
+    until(lambda: m.api().get("backups.machine.keelson.dev", "local").get("status", {}).get("phase") == "Ready", seconds=300)
+    m.api().apply(thing("ConfigMap", "later"))
+    m.stop()
     assert m.names("/", r"damaged-store-\d+")
 
 
@@ -245,7 +245,7 @@ def the_iso_serves_the_page_for_a_disk_without_a_boot_loader(m: Machine) -> None
     same(m.download("default-archive.tar")["./photo"], PHOTO[:8192] + "\0" * 4096 + PHOTO[12288:])
     m.page.shows("Incomplete", "./photo: 4096 bytes are replaced by zeros", at=".notice")
     m.page.download(m.downloads, "admin.kubeconfig")
-    m.kubeconfig = m.downloads / "admin.kubeconfig"
+    m.credentials = m.downloads / "admin.kubeconfig"
     m.page.picture("failing")
     same(m.written(), before)
 
@@ -274,8 +274,8 @@ def it_is_repaired_restored_and_reinstalled(m: Machine) -> None:
     with incidents.allowed("control ended with status 1"):
         m.reinstall()
         m.pod_has_its_data()
-    assert not m.api.find("configmap", "later")
-    stolen_disk.wait_protected(m.kubectl, "node1")
+    assert not m.api().find("configmap", "later")
+    stolen_disk.wait_protected(m.k, "node1")
 
 
 def curl(m: Machine, port: int, token: str, path: str, *options: str) -> str:
@@ -312,7 +312,7 @@ def main() -> int:
     finally:
         m.page.close()
         m.switch_off()
-        m.close()
+        m.down()
 
 
 if __name__ == "__main__":

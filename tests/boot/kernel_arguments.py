@@ -17,7 +17,7 @@ PANIC = "rdinit=/missing"
 
 
 def command_line(n: Node) -> str:
-    log = until(lambda: n.api.text("/api/v1/nodes/node1/proxy/logs/?query=kernel&pattern=Kernel.command.line"), bool)
+    log = until(lambda: n.api().text("/api/v1/nodes/node1/proxy/logs/?query=kernel&pattern=Kernel.command.line"), bool)
     assert (n.build / "cmdline").read_text() in log, log
     return str(log)
 
@@ -35,7 +35,7 @@ def configuration(arguments: list[str]) -> Object:
 def change(n: Node, arguments: list[str], phase: str) -> str:
     """Returns the message of the node's final phase."""
     before = until(lambda: n.status()["configuration"], bool).get("request")
-    n.api.apply(configuration(arguments))
+    n.api().apply(configuration(arguments))
     found = until(lambda: n.status()["configuration"],
                   lambda s: s.get("request") != before and s["phase"] in ("Confirmed", "Reverted", "Refused"), 1200)
     assert found["phase"] == phase, found.get("message")
@@ -43,7 +43,7 @@ def change(n: Node, arguments: list[str], phase: str) -> str:
 
 
 def boot_with_file(n: Node, argument: str) -> None:
-    n.power_off()
+    n.stop()
     (n.dir / "changed.yaml").write_text((n.dir / "node1/keelson.yaml").read_text() + f"kernel: {{arguments: [{argument}]}}\n")
     run("mcopy", "-o", "-i", f"{n.disk.path}@@1M", n.dir / "changed.yaml", "::keelson.yaml")
     n.power_on()
@@ -64,19 +64,19 @@ def bad_file(n: Node) -> None:
     boot_with_file(n, PANIC)
     n.wait("kernel.arguments are not in effect: they were reverted")
     assert PANIC not in command_line(n)
-    until(lambda: n.api.text("/api/v1/events?fieldSelector=reason=KernelArgumentsNotApplied"),
+    until(lambda: n.api().text("/api/v1/events?fieldSelector=reason=KernelArgumentsNotApplied"),
           lambda events: "an early kernel panic" in events)
 
 
 def from_the_api(n: Node) -> None:
     """a NodeConfiguration sets kernel arguments, although the reboot ends a pod"""
-    n.load_busybox()
-    n.api.create(pods.pod("bare", "exec sleep 9999", nodeName="node1"))
-    pods.wait_ready(n.api, "bare")
+    n.load_images("busybox")
+    n.api().create(pods.pod("bare", "exec sleep 9999", nodeName="node1"))
+    pods.wait_ready(n.api(), "bare")
     change(n, GOOD, "Confirmed")
     runs_with(n, GOOD)
     shell = pages.Shell(str(n.dir))
-    shell.env.update(KUBECONFIG=str(n.kubeconfig.absolute()))
+    shell.env.update(KUBECONFIG=str(n.kubeconfig().absolute()))
     shown = shell.run(PAGE, "Kernel arguments")
     assert GOOD[0] in shown and "nosmt" not in shown and not re.search("Unknown.*oops", shown), shown
     shell.check_all_run("tests/boot/kernel_arguments.py")

@@ -43,12 +43,12 @@ class Machine(Pc):
     disk: Disk
 
     def start_inspector(self) -> None:
-        self.api.create(pods.pod("inspector", "busybox sleep 10000", nodeName="pc", hostNetwork=True,
+        self.api().create(pods.pod("inspector", "busybox sleep 10000", nodeName="pc", hostNetwork=True,
                                  container={"image": "local.test/tools:1", "securityContext": {"privileged": True}}))
-        pods.wait_ready(self.api, "inspector")
+        pods.wait_ready(self.api(), "inspector")
 
     def inside(self, script: str) -> str:
-        return str(retry(lambda: pods.inside(self.api, "inspector", script)))
+        return str(retry(lambda: pods.inside(self.api(), "inspector", script)))
 
     def values(self) -> list[str]:
         return self.inside("busybox sysctl -n vm.dirty_bytes vm.dirty_ratio net.ipv4.tcp_rmem; "
@@ -57,9 +57,9 @@ class Machine(Pc):
     def change(self, kernel: Object, phase: str, trial_s: int = 300) -> str:
         """Returns the message of the node's final phase."""
         def status() -> Object:
-            return dict(self.api.get("nodemachine", "pc")["status"]["configuration"])
+            return dict(self.api().get("nodemachine", "pc")["status"]["configuration"])
         before = retry(status).get("request")
-        self.api.patch("nodeconfiguration", "pc", [{"op": "replace", "path": "/spec", "value": {
+        self.api().patch("nodeconfiguration", "pc", [{"op": "replace", "path": "/spec", "value": {
             "trialSeconds": trial_s, "config": {"kernel": kernel}}}], type="json")
         found = until(status, lambda s: s.get("request") != before and s["phase"] in ("Confirmed", "Reverted", "Refused"), 600)
         assert found["phase"] == phase, found.get("message")
@@ -68,10 +68,10 @@ class Machine(Pc):
 
 def boot(m: Machine) -> None:
     m.disk = m.flash("pc")
-    m.start(m.disk.drive("virtio-blk-pci"), append="loglevel=7")
+    m.launch(m.disk.drive("virtio-blk-pci"), append="loglevel=7")
     m.wait_ready()
-    run(m.build / "keelson", "image", "load", "--kubeconfig", m.kubeconfig, WORK / "tools.tar")
-    m.api.create({"apiVersion": "machine.keelson.dev/v1alpha1", "kind": "NodeConfiguration", "metadata": {"name": "pc"},
+    run(m.build / "keelson", "image", "load", "--kubeconfig", m.kubeconfig(), WORK / "tools.tar")
+    m.api().create({"apiVersion": "machine.keelson.dev/v1alpha1", "kind": "NodeConfiguration", "metadata": {"name": "pc"},
                   "spec": {"nodeName": "none", "config": {}}})
     m.start_inspector()
 
@@ -100,11 +100,11 @@ def a_sysctl_that_prevents_its_revert_ends_in_a_restart(m: Machine) -> None:
     with incidents.allowed(".*"):
         assert "the node restarted" in m.change({"sysctls": {"kernel.threads-max": 20}}, "Reverted", 10)
     m.wait("prevent their own revert", after=position)
-    status = until(lambda: m.api.get("pod", "inspector")["status"],
+    status = until(lambda: m.api().get("pod", "inspector")["status"],
                    lambda s: s.get("reason") == "Terminated" or s["containerStatuses"][0]["restartCount"])
     print("# the pod is", status["phase"])
     if status["phase"] == "Failed":  # the shutdown was able to stop it
-        m.api.delete("pod", "inspector")
+        m.api().delete("pod", "inspector")
         m.start_inspector()
     same(m.inside("busybox test -d /sys/module/sg && echo stored"), "stored\n")
 
@@ -118,5 +118,5 @@ if __name__ == "__main__":
     try:
         sys.exit(steps.run([boot, *([globals()[name] for name in sys.argv[1:]] or STEPS)], machine))
     finally:
-        machine.close()
+        machine.down()
         shutil.rmtree(WORK)

@@ -44,5 +44,5 @@ def start_witness(pc: Pc, name: str, at_sigterm: str = "true", critical: bool = 
                          "echo waiting; sleep 10000 & wait", nodeName=None, terminationGracePeriodSeconds=120, **pods.INSPECTOR)
     if not critical:
         del pod["spec"]["priorityClassName"]
-    pc.api.create(pod)
-    pods.until(lambda: pc.api.logs(name), lambda log: "waiting" in log)
+    pc.api().create(pod)
+    pods.until(lambda: pc.api().logs(name), lambda log: "waiting" in log)

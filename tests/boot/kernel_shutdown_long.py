@@ -22,12 +22,12 @@ STAGES = """pods:
 
 
 def repeated_requests_keep_the_stages_and_a_power_off_wins(pc: Pc) -> None:
-    pc.start(pc.flash("node", 1024, STAGES).drive("virtio-blk-pci"))
+    pc.launch(pc.flash("node", 1024, STAGES).drive("virtio-blk-pci"))
     pc.wait_ready()
-    pc.load_busybox()
+    pc.load_images("busybox")
     start_witness(pc, "workload", "for p in reboot poweroff poweroff reboot; do chroot /host /sbin/$p; sleep 2; done")
     start_witness(pc, "critical", critical=True)
-    pods.inside(pc.api, "critical", "chroot /host /sbin/reboot")
+    pods.inside(pc.api(), "critical", "chroot /host /sbin/reboot")
     pc.wait("Keelson: restarting")
     pc.monitor("sendkey ctrl-alt-delete")
     assert pc.process and pc.process.wait(300) == 0
@@ -36,13 +36,13 @@ def repeated_requests_keep_the_stages_and_a_power_off_wins(pc: Pc) -> None:
 
 
 def a_machine_that_waits_for_its_disk_powers_off(pc: Pc) -> None:
-    pc.start(thermal_zone(pc))
+    pc.launch(thermal_zone(pc))
     pc.wait(r"Keelson \d")
     overheat(pc)
 
 
 def the_installer_powers_off(pc: Pc) -> None:
-    pc.start(thermal_zone(pc), memory_mib=768, initramfs=installer_initramfs(pc))
+    pc.launch(thermal_zone(pc), memory_mib=768, initramfs=installer_initramfs(pc))
     pc.wait("setup page  https:")
     overheat(pc)
 
@@ -53,4 +53,4 @@ if __name__ == "__main__":
         sys.exit(steps.run([repeated_requests_keep_the_stages_and_a_power_off_wins, a_machine_that_waits_for_its_disk_powers_off,
                             the_installer_powers_off], machine))
     finally:
-        machine.close()
+        machine.down()

@@ -6,7 +6,6 @@ import json
 import os
 import re
 import selectors
-import shutil
 import socket
 import struct
 import subprocess
@@ -19,11 +18,11 @@ from typing import Any, Callable
 
 import cluster
 import emulation
-import incidents
 import isolation
-from api_client import Api
+from beds import FIRST
 from control import expect
 from lan import sh
+from pc import Pc
 from pods import INSPECTOR, inside, pod, until
 from steps import attempt
 
@@ -88,22 +87,29 @@ class Switch:
             os.write(self.taps[tag & 0xfff], frame[:12] + frame[16:])
 
 
-class LanGuest:
+class LanGuest(Pc):
     """NIC n has the QEMU id nicN and the MAC address 52:54:00:00:00:0N."""
 
+    kubectl_seconds = 120
+
     def __init__(self, switch: Switch, name: str, nics: tuple[int, ...]) -> None:
+        super().__init__(Path(tempfile.mkdtemp(prefix="lan-guest-")))
         self.name, self.nics = name, nics
-        self.dir = Path(tempfile.mkdtemp(prefix="lan-guest-"))
-        self.api = Api(self.dir / "admin.kubeconfig")
         self.netdevs = {n: switch.add_port() for n in nics}
-        self.process: subprocess.Popen[bytes] | None = None
-        self.boots = 0
-        incidents.watch(str(self.dir / "console*.log"))
+
+    def up(self) -> None:
+        self.configure("")
+        self.start()
+
+    def start(self, node: str = FIRST, wait: bool = True) -> None:
+        self.boot()
+        if wait:
+            self.wait_ready()
 
     def sh(self, command: str) -> str:
         return sh(f"cd {self.dir} && {command}")
 
-    def flash(self, config: str, with_ca: bool = True) -> None:
+    def configure(self, config: str, with_ca: bool = True) -> None:
         if with_ca:
             self.sh(f"{KEELSON} config new --name {self.name} --out . --endpoint {ADDRESS}:6443")
         with open(self.dir / "keelson.yaml", "a") as f:
@@ -115,9 +121,10 @@ class LanGuest:
         return f"virtio-net-pci,id=nic{n},netdev=net{n},mac=52:54:00:00:00:0{n},romfile="
 
     def boot(self, rtc: str = "utc", unplugged: tuple[int, ...] = (), absent: tuple[int, ...] = ()) -> None:
-        self.boots += 1
+        self.kill()
+        self.log_path().unlink(missing_ok=True)
         words = (f"setpriv --pdeathsig KILL qemu-system-x86_64 -accel tcg -cpu {os.environ['TCG_CPU']} -m 768 -nodefaults -display none -S "
-                 f"-qmp unix:qmp,server=on,wait=off -serial file:console{self.boots}.log -rtc base={rtc} "
+                 f"-qmp unix:qmp,server=on,wait=off -serial file:console.log -rtc base={rtc} "
                  "-device virtio-rng-pci -drive file=disk,format=raw,if=virtio,cache=unsafe "
                  f"{emulation.QEMU_OPTIONS} -kernel {emulation.kernel()} -initrd {emulation.initramfs()}").split()
         for n, netdev in self.netdevs.items():
@@ -129,34 +136,8 @@ class LanGuest:
             self.monitor(f"set_link nic{n} off")
         self.monitor("cont")
 
-    def monitor(self, line: str) -> None:
-        with socket.socket(socket.AF_UNIX) as s:
-            s.settimeout(60)
-            s.connect(str(self.dir / "qmp"))
-            f = s.makefile("rw")
-            for request in {"execute": "qmp_capabilities"}, {"execute": "human-monitor-command", "arguments": {"command-line": line}}:
-                print(json.dumps(request), file=f, flush=True)
-                next(reply for reply in map(json.loads, f) if "return" in reply)
-
-    def power_off(self) -> None:
-        if self.process:
-            self.process.kill()
-            self.process.wait()
-
-    def console(self) -> str:
-        return (self.dir / f"console{self.boots}.log").read_text(errors="replace")
-
-    def wait(self, pattern: str, seconds: int = 300) -> None:
-        cluster.retry(lambda: expect(re.search(pattern, self.console()), f"the console lacks /{pattern}/"), seconds)
-
-    def kubectl(self, *words: str, input: str = "") -> str:
-        r = subprocess.run(["kubectl", "--kubeconfig", "admin.kubeconfig", "--cache-dir", "cache",
-                            *words], cwd=self.dir, input=input, text=True, capture_output=True, timeout=120)
-        expect(r.returncode == 0, f"kubectl {words}: {r.stdout}{r.stderr}")
-        return r.stdout
-
     def get(self, path: str) -> Any:
-        return json.loads(cluster.retry(lambda: self.api.text(path, timeout=20), 180))
+        return json.loads(cluster.retry(lambda: self.api().text(path, timeout=20), 180))
 
     def wait_offset(self, node: str, good: Callable[[float], bool]) -> None:
         """Until the time in the node's Lease, against this machine's, is good."""
@@ -166,13 +147,11 @@ class LanGuest:
         cluster.retry(lambda: expect(good(seen := offset()), f"its clock is off by {seen:.0f} s"), 300)
 
     def start_inspector(self) -> None:
-        images = os.path.join(BUILD, "test-images")
-        self.sh(f"{cluster.IMAGES}/make {images} && tar -C {images}/busybox -cf busybox.tar . && "
-                f"{KEELSON} image load --kubeconfig admin.kubeconfig busybox.tar")
-        cluster.retry(lambda: self.api.apply(pod("inspector", nodeName=self.name, **INSPECTOR)))
+        self.load_images("busybox")
+        cluster.retry(lambda: self.api().apply(pod("inspector", nodeName=self.name, **INSPECTOR)))
 
     def inside(self, script: str) -> str:
-        return str(cluster.retry(lambda: inside(self.api, "inspector", script), 300, 1))
+        return str(cluster.retry(lambda: inside(self.api(), "inspector", script), 300, 1))
 
     def shows(self, script: str, *patterns: str) -> None:
         until(lambda: self.inside(script), lambda text: all(re.search(pattern, text) for pattern in patterns), 180, pause=2)
@@ -188,9 +167,8 @@ def run(guests: list[LanGuest], steps: list[Callable[[], None]]) -> None:
     try:
         if not all(attempt(step.__doc__, step) for step in steps):
             for guest in guests:
-                print("".join(f"# {line}\n" for line in guest.console().splitlines()[-60:]) if guest.boots else "")
+                guest.print_logs()
             sys.exit(1)
     finally:
         for guest in guests:
-            guest.power_off()
-            shutil.rmtree(guest.dir)
+            guest.down()

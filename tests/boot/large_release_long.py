@@ -21,7 +21,7 @@ XBOOTLDR, LINUX_DATA = "BC13C2FF-59E6-4262-A352-B275FD6F7172", "0FC63DAF-8483-47
 
 
 def keelson(n: slots.Node, *words: str | Path, status: int = 0) -> str:
-    result = subprocess.run([releases.BUILD / "keelson", *words, "--yes", "--kubeconfig", n.kubeconfig],
+    result = subprocess.run([releases.BUILD / "keelson", *words, "--yes", "--kubeconfig", n.kubeconfig()],
                             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=900)
     assert result.returncode == status, result.stdout
     return result.stdout
@@ -85,7 +85,7 @@ def hidden_partition(n: slots.Node) -> None:
     (running, _), (other, _) = n.slots()["booted"], n.slots()["other"]
     output = keelson(n, "upgrade", "rollback", status=1)
     assert re.search("did not boot the new slot.*KEELSON-BOOT.*Fast Boot.*both slots on the ESP", output), output
-    until(lambda: n.kubectl("get", "events", "-A", "--field-selector=reason=ReleaseRolledBack"), lambda text: "Fast Boot" in text)
+    until(lambda: n.k("get", "events", "-A", "--field-selector=reason=ReleaseRolledBack"), lambda text: "Fast Boot" in text)
     boot_id = n.status()["bootID"]
     assert re.search("refused.*Fast Boot", output := keelson(n, "upgrade", "rollback", other, status=1)), output
     same(n.status()["bootID"], boot_id)
@@ -103,14 +103,14 @@ def visible_again(n: slots.Node) -> None:
 
 def large_esp(n: slots.Node) -> None:
     """an image with ESP_MIB=128 needs no KEELSON-BOOT, and trusts only the key of config new"""
-    n.unplug()
+    n.kill()
     run("mcopy", "-i", f"{releases.BUILD}/keelson.img@@1M", "::EFI/BOOT/BOOTX64.EFI", n.dir / "loader.efi")
     run("env", "ESP_MIB=128", releases.TOP / "image/media/mkdisk", n.dir / "loader.efi", releases.BUILD / "keelson.efi",
         releases.BUILD / "system", releases.current(), n.disk.path)
     run(releases.BUILD / "keelson", "config", "new", "--image", n.disk.path, "--name", "node1", "--endpoint", f"127.0.0.1:{n.port}",
         "--out", "owner", cwd=n.dir)
     run("truncate", "-s", "1G", n.disk.path)
-    n.kubeconfig = n.dir / "owner/admin.kubeconfig"
+    n.credentials = n.dir / "owner/admin.kubeconfig"
     n.boot(partitions=2)
     output = keelson(n, "upgrade", "start", n.releases.make_small(next(n.versions)), status=1)
     assert re.search("nothing was uploaded.*matches none.*NodeConfiguration", output), output
@@ -122,7 +122,7 @@ def large_esp(n: slots.Node) -> None:
 def trust(n: slots.Node) -> None:
     """the manual's commands make an installed node trust another key"""
     shell = pages.Shell(str(n.dir))
-    shell.env.update(KUBECONFIG=str(n.kubeconfig))
+    shell.env.update(KUBECONFIG=str(n.kubeconfig()))
     for heading in "Create a signing key", "Trust a key":
         shell.run(slots.PAGE, heading)
     until(lambda: n.status()["accepts"]["keys"], lambda keys: (shell.dir / "release-key.pub").read_text() in keys)
@@ -140,7 +140,7 @@ def main() -> int:
         print("".join(f"# {line}\n" for line in n.console().splitlines()[-200:] if line[:1].strip()))
         return 1
     finally:
-        n.close()
+        n.down()
 
 
 if __name__ == "__main__":

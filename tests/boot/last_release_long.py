@@ -64,7 +64,7 @@ def main() -> int:
               and steps.attempt("no acknowledged write is lost", check_data, s, database)
               and steps.attempt("each control plane node serves the full cluster", check_objects, s, full))
         if not ok:
-            s.cluster.show_console()
+            s.cluster.print_logs()
         return int(not ok)
     finally:
         full.close()

@@ -51,7 +51,7 @@ class World:
             hosts.ip(*words.split())
         self.guests = self.old, self.new = Guest("old", 11), Guest("new", 12)
         for guest in self.guests:
-            stack.callback(guest.close)
+            stack.callback(guest.down)
         self.dir = self.new.dir
         self.iso = make_media(self.dir, "iso")
         self.serve("dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--no-resolv", "--no-hosts", "--leasefile-ro", "--local=/#/",
@@ -87,12 +87,12 @@ class World:
         until((tpm / "socket").exists)
         (guest.dir / "arguments").write_text("io.systemd.stub.kernel-cmdline-extra=" + re.sub(r"modprobe\S+", "", os.environ["APPEND"]))
         guest.boot(self.iso, "-chardev socket,id=tpm,path=tpm/socket -tpmdev emulator,id=tpm,chardev=tpm -device tpm-crb,tpmdev=tpm -smbios type=11,path=arguments")
-        self.shell.env["KUBECONFIG"] = str(guest.kubeconfig)
+        self.shell.env["KUBECONFIG"] = str(guest.kubeconfig())
         log_in(self.page, guest, step)
 
     def install(self, guest: Guest, step: str, *files: str) -> None:
         self.page.shows("its TPM protects", "Encrypted")
-        self.page.download(guest.kubeconfig.parent, *files)
+        self.page.download(guest.kubeconfig().parent, *files)
         self.page.picture(f"{step}-5-review")
         self.page.click("Install")
         installed = guest.wait("Keelson: installed on /dev/vda", SLOW).end()
@@ -104,11 +104,11 @@ class World:
 
 
 def get(guest: Guest, *words: str) -> Any:
-    return json.loads(guest.kubectl("get", *words, "--output=json"))
+    return json.loads(guest.k("get", *words, "--output=json"))
 
 
 def wait_rows(guest: Guest, name: str, more_than: int) -> list[str]:
-    return until(lambda: query(guest.kubectl, name, ROWS), lambda rows: len(rows) > more_than, SLOW, pause=5)
+    return until(lambda: query(guest.k, name, ROWS), lambda rows: len(rows) > more_than, SLOW, pause=5)
 
 
 def kept(name: str) -> Any:
@@ -117,14 +117,14 @@ def kept(name: str) -> Any:
 
 def unplug(guest: Guest) -> None:
     """Once the disk has all that the machine has written, for the search."""
-    guest.kubectl("exec", f"--namespace={NAMESPACE}", "sqlite-0", "--", "sync")
-    guest.unplug()
+    guest.k("exec", f"--namespace={NAMESPACE}", "sqlite-0", "--", "sync")
+    guest.kill()
 
 
 def check_disk(guest: Guest) -> None:
     """The search also finds private keys by their form. It must find the line of a log, which is not encrypted."""
-    (scalar,) = stolen_disk.scalars_of(base64.b64decode(re.findall(r"client-key-data: *\"?([\w+/=]+)", guest.kubeconfig.read_text())[0]))
-    texts = [(guest.kubeconfig.parent / RECOVERY).read_text().strip(), (KEPT / BACKUP_PASSPHRASE).read_text().strip(), s3.SECRET_KEY, s3.SECOND_SECRET_KEY,
+    (scalar,) = stolen_disk.scalars_of(base64.b64decode(re.findall(r"client-key-data: *\"?([\w+/=]+)", guest.kubeconfig().read_text())[0]))
+    texts = [(guest.kubeconfig().parent / RECOVERY).read_text().strip(), (KEPT / BACKUP_PASSPHRASE).read_text().strip(), s3.SECRET_KEY, s3.SECOND_SECRET_KEY,
              shop_databases.SECRET, kept("repository")["password"], kept("rows")["sqlite"][0].split("|")[1], shop_databases.LOG_LINE]
     same(stolen_disk.search_image(guest.disk.path, [scalar, *map(str.encode, texts)]), {shop_databases.LOG_LINE})
 
@@ -139,19 +139,19 @@ def create(w: World) -> None:
     w.page.picture("create-3-form")
     w.page.click("Continue")
     w.install(w.old, "create", KUBECONFIG, RECOVERY, BACKUP_PASSPHRASE)
-    shutil.copytree(w.old.kubeconfig.parent, KEPT)
-    stolen_disk.wait_protected(w.old.kubectl, "shop1")
+    shutil.copytree(w.old.kubeconfig().parent, KEPT)
+    stolen_disk.wait_protected(w.old.k, "shop1")
 
 
 def back_up(w: World) -> None:
     """PostgreSQL and SQLite are backed up on a schedule, under writes"""
     w.shell.run(PAGE, "Before the loss", 0)
-    w.old.kubectl("create", "-f", "-", text="\n".join(map(json.dumps, shop_databases.objects(f"{REGISTRY}/databases"))))
+    w.old.k("create", "-f", "-", input="\n".join(map(json.dumps, shop_databases.objects(f"{REGISTRY}/databases"))))
     rows = {name: wait_rows(w.old, name, 20) for name in NAMES}
     (KEPT / "rows").write_text(json.dumps(rows))
 
     def schedule(text: str) -> None:
-        w.old.kubectl("patch", BACKUPS, "daily", "--type=merge", "--patch", json.dumps({"spec": {"schedule": text}}))
+        w.old.k("patch", BACKUPS, "daily", "--type=merge", "--patch", json.dumps({"spec": {"schedule": text}}))
     created = calendar.timegm(time.strptime(get(w.old, BACKUPS, "daily")["metadata"]["creationTimestamp"], "%Y-%m-%dT%H:%M:%SZ"))
     schedule(f"@every {int(time.time()) - created + 5}s")
     at = until(lambda: get(w.old, BACKUPS, "daily")["status"]["time"], seconds=SLOW, pause=3)
@@ -160,11 +160,11 @@ def back_up(w: World) -> None:
     said = until(lambda: w.shell.run(PAGE, "Before the loss", 1), lambda text: text.splitlines() == expected or "Failed" in text, SLOW, pause=5)
     same(said.splitlines(), expected)
     for name in NAMES:
-        wait_rows(w.old, name, len(query(w.old.kubectl, name, ROWS)))  # the writer has outlived the pause
+        wait_rows(w.old, name, len(query(w.old.k, name, ROWS)))  # the writer has outlived the pause
     secret = get(w.old, "secret", "volume-repository-shop1", "--namespace=kube-system")["data"]
     (KEPT / "repository").write_text(json.dumps({key: base64.b64decode(value).decode() for key, value in secret.items()}))
     (KEPT / "bucket").write_text(json.dumps({key: base64.b64encode(w.bucket.request(f"/backups/{key}")).decode() for key in w.bucket.keys()}))
-    retry(lambda: w.old.kubectl("wait", "--for=condition=Applied", "nodeconfiguration/backup-passphrase"), pause=5)
+    retry(lambda: w.old.k("wait", "--for=condition=Applied", "nodeconfiguration/backup-passphrase"), pause=5)
     unplug(w.old)
 
 
@@ -210,12 +210,12 @@ def run_again(w: World) -> None:
     assert "Failed" not in said
     for name, before in kept("rows").items():
         old_text = before[0].split("|")[1]
-        rows = until(lambda: query(w.new.kubectl, name, ROWS), lambda now: now and old_text not in now[-1], SLOW, pause=5)
+        rows = until(lambda: query(w.new.k, name, ROWS), lambda now: now and old_text not in now[-1], SLOW, pause=5)
         same((rows[:len(before)], [int(row.split("|")[0]) for row in rows]), (before, list(range(1, len(rows) + 1))))
         print(f"# {name}: {len(before)} rows before the backup, {sum(old_text in row for row in rows)} restored")
-    same(query(w.new.kubectl, "sqlite", "PRAGMA integrity_check"), ["ok"])
-    assert "automatic recovery in progress" in w.new.kubectl("logs", f"--namespace={NAMESPACE}", "postgres-0")
-    stolen_disk.wait_protected(w.new.kubectl, "shop1")
+    same(query(w.new.k, "sqlite", "PRAGMA integrity_check"), ["ok"])
+    assert "automatic recovery in progress" in w.new.k("logs", f"--namespace={NAMESPACE}", "postgres-0")
+    stolen_disk.wait_protected(w.new.k, "shop1")
     w.page.open_console()
     for section, row in ("Workloads", ("postgres", "1/1")), ("Volumes", ("data-sqlite-0",)):
         w.page.click(section)
@@ -248,7 +248,7 @@ def explain(w: World) -> None:
     w.page.picture("failure")
     for guest in w.guests:
         print("".join(f"# {guest.name}: {line}\n" for line in guest.console().splitlines()[-40:]), end="")
-        if guest.process and guest.kubeconfig.exists():
+        if guest.process and guest.kubeconfig().exists():
             said = w.shell.script("{ kubectl get pods,volumerestores,events -A; kubectl get backups.machine.keelson.dev daily -o jsonpath='{.status}'; "
                                   "kubectl logs -n shop -l app --prefix; kubectl get nodemachines -o jsonpath='{..status.encryption}'; } || true")
             print("".join(f"# {line}\n" for line in said.splitlines()), end="")

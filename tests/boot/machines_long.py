@@ -23,7 +23,7 @@ c = cluster.Cluster(os.path.join(cluster.BUILD, "test-machines-long"), memory=51
 
 
 def k(*words: str, **options: Any) -> str:
-    return str(c.kubectl(*words, node="node1", **options))
+    return str(c.kubectl("node1", *words, **options))
 
 
 def get(*words: str) -> Object:
@@ -131,7 +131,7 @@ if __name__ == "__main__":
     try:
         passed = all(steps.attempt(str(step.__doc__), step) for step in chosen)
         if not passed:
-            c.show_console()
+            c.print_logs()
     finally:
         c.down()
     sys.exit(0 if passed else 1)

@@ -28,11 +28,11 @@ class Machine(slots.Node):
         config.write_text(config.read_text().replace("name: old", "name: node1"))
         run(self.build / "keelson", "config", "put", "--image", self.disk.path, config)
         self.shell = pages.Shell(str(self.dir))
-        self.shell.env.update(NODE="node1", KUBECONFIG=str(self.kubeconfig))
+        self.shell.env.update(NODE="node1", KUBECONFIG=str(self.kubeconfig()))
         self.power_on()
         self.wait_ready()
         self.uid = self.get("nodes")["metadata"]["uid"]
-        self.kubectl("create", "configmap", "kept")
+        self.k("create", "configmap", "kept")
 
     def migrate(self, fault: str = "") -> str:
         """To a release that trusts the test's key. Returns its version, once it has booted."""
@@ -51,22 +51,22 @@ class Machine(slots.Node):
         try:
             self.wait_ready(after=position + self.wait(f"Keelson {version}", after=position).end())
         except AssertionError as e:
-            raise AssertionError(self.kubectl("logs", "-n", "kube-system", "migrate-node1")) from e
+            raise AssertionError(self.k("logs", "-n", "kube-system", "migrate-node1")) from e
         return version
 
     def pod_has_ended(self) -> None:
-        until(lambda: self.kubectl("get", "pod", "-n", "kube-system", "migrate-node1", "-o", "jsonpath={.status.phase}"),
+        until(lambda: self.k("get", "pod", "-n", "kube-system", "migrate-node1", "-o", "jsonpath={.status.phase}"),
               lambda phase: phase in ("Succeeded", "Failed"))
 
 
 def after_a_failed_trial_the_old_release_has_all_data_and_the_pod_does_not_try_again(m: Machine) -> None:
     version = m.migrate("pod-network")
     until(m.status, lambda status: status.get("slots"))
-    m.kubectl("create", "configmap", "during")
+    m.k("create", "configmap", "during")
     m.power_on()
     m.wait_ready()
     assert "Keelson 0.1.0" in m.console()
-    m.kubectl("get", "configmap", "kept", "during")
+    m.k("get", "configmap", "kept", "during")
     m.pod_has_ended()
     same(slot(m.disk, "KEELSON-BOOT"), [f"keelson-1-{version}+0-1.efi"])
     assert "0.1.0" in m.shell.run(PAGE, HEADING, 1)
@@ -87,7 +87,7 @@ def an_upgrade_replaces_the_old_kernel_image(m: Machine) -> None:
     m.request(new, activate=True)
     m.reaches("Confirmed")
     m.runs(new, other=(old, "Good"))
-    m.power_off()
+    m.stop()
     check_fat(m.disk)
 
 
@@ -101,4 +101,4 @@ if __name__ == "__main__":
         machine.boot_old()
         sys.exit(steps.run([s for s in STEPS if any(word in s.__name__ for word in sys.argv[1:] or [""])], machine))
     finally:
-        machine.close()
+        machine.down()

@@ -93,11 +93,11 @@ def the_command_keeps_the_old_kernel_image_and_the_state_partition(m: Machine) -
 
 
 def the_node_has_its_data_and_confirms_the_new_release(m: Machine) -> None:
-    m.start(m.disk.drive("virtio-blk-pci"), firmware=True)
+    m.launch(m.disk.drive("virtio-blk-pci"), firmware=True)
     m.has_everything(2)
     until(lambda: slot(m.disk, "KEELSON-BOOT"), lambda names: names == [f"keelson-1-{releases.current()}.efi"], 300)
     assert "this release is on trial" in m.console() and not re.search("no system image|Failed to rename", m.console())
-    m.unplug()
+    m.kill()
     m.leaves_alone(m.disk.path, 0, "Nothing to do")
 
 
@@ -108,4 +108,4 @@ if __name__ == "__main__":
                             the_command_keeps_the_old_kernel_image_and_the_state_partition,
                             the_node_has_its_data_and_confirms_the_new_release], machine))
     finally:
-        machine.close()
+        machine.down()

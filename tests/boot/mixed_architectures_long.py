@@ -61,7 +61,7 @@ class Mixed:
 
     def kubectl(self, *words: str, text: str | None = None) -> str:
         """At the arm64 node's API server."""
-        return str(self.cluster.kubectl(*words, input=text, timeout=NODE_S, node="node2"))
+        return str(self.cluster.kubectl("node2", *words, input=text, timeout=NODE_S))
 
     def items(self, *words: str) -> dict[str, Any]:
         return {o["metadata"]["name"]: o for o in json.loads(self.kubectl("get", *words, "-ojson"))["items"]}
@@ -161,7 +161,7 @@ class Mixed:
         first_app.check("docs/install/arm64.md", kubeconfig, f"127.0.0.1:{self.cluster.node_port(80)}", "node2", load=False)
 
     def power(self) -> None:
-        self.cluster.press_power_button("node2")
+        self.cluster.stop("node2")
 
 
 def main() -> int:
@@ -181,7 +181,7 @@ def main() -> int:
         if ok and not sys.argv[1:]:
             ok = steps.attempt("all commands of the guide were run", m.shell.check_all_run, "tests/boot/mixed_architectures_long.py")
         if not ok:
-            m.cluster.show_console()
+            m.cluster.print_logs()
     finally:
         m.cluster.down()
         shutil.rmtree(WORK)

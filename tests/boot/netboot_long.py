@@ -30,11 +30,11 @@ class Machine(UefiMachine):
     def __init__(self, nodes: hosts.Hosts) -> None:
         super().__init__(Path(cluster.BUILD, "test-netboot"))
         self.servers: dict[str, subprocess.Popen[bytes]] = {}
-        self.kubeconfig = Path(nodes.kubeconfig("node1"))
+        self.credentials = Path(nodes.kubeconfig("node1"))
         hosts.ip("tuntap", "add", "guest", "mode", "tap")
         hosts.ip("link", "set", "guest", "master", hosts.BRIDGE, "up")
         shell = pages.Shell(str(self.dir))
-        shell.env["KUBECONFIG"] = str(self.kubeconfig)
+        shell.env["KUBECONFIG"] = str(self.kubeconfig())
         make_media(shell.dir / "build", "netboot")
         shell.run(PAGE, "1. Publish the files")
         shell.check_all_run("tests/boot/netboot_long.py")
@@ -76,7 +76,7 @@ class Machine(UefiMachine):
         self.file.write_text(self.config.replace("install:\n", "install:\n  wipe: true\n"))
 
     def node(self, field: str) -> str:
-        return self.kubectl("get", "node", "node2", "-o", f"jsonpath={{{field}}}")
+        return self.k("get", "node", "node2", "-o", f"jsonpath={{{field}}}")
 
 
 def mistakes(m: Machine) -> None:
@@ -108,8 +108,8 @@ def install(m: Machine) -> None:
     m.file.write_text(m.config)
     m.wait_ready(after=m.wait("Keelson: installed on /dev/vda", SLOW).end())
     address = m.node('.status.addresses[?(@.type=="InternalIP")].address')
-    first_app.check("docs/install/network-boot.md", m.kubeconfig, address, "node2")
-    m.power_off()
+    first_app.check("docs/install/network-boot.md", m.kubeconfig(), address, "node2")
+    m.stop()
 
 
 def again(m: Machine) -> None:
@@ -122,7 +122,7 @@ def again(m: Machine) -> None:
     m.wait_ready(after=m.wait("Keelson: installed on /dev/vda", SLOW).end())
     until(lambda: m.node(".status.nodeInfo.bootID"), lambda now: now != boot_id)
     same((m.disk.partitions(), m.downloads()), (partitions, {"keelson-netboot.efi"}))
-    m.power_off()
+    m.stop()
 
 
 def reinstall(m: Machine) -> None:

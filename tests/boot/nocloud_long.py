@@ -30,7 +30,7 @@ config:
 def a_cd_as_proxmox_writes_it_on_scsi(g: Guest) -> None:
     g.new_disk()
     run("genisoimage", "-quiet", "-iso-level", "3", "-R", "-V", "cidata", "-o", g.dir / "cd.iso", g.seed(PROXMOX))
-    g.start(f"{g.disk.drive('virtio-blk-pci')} -device virtio-scsi-pci -drive id=cd,file=cd.iso,if=none,media=cdrom "
+    g.launch(f"{g.disk.drive('virtio-blk-pci')} -device virtio-scsi-pci -drive id=cd,file=cd.iso,if=none,media=cdrom "
             "-device scsi-cd,drive=cd")
     g.wait(r"vm100\s+addresses +10\.0\.2\.77")
     g.wait("not a keelson.yaml: ignored: manage_etc_hosts users")
@@ -42,9 +42,9 @@ def a_fat_disk_which_the_next_boot_ignores(g: Guest) -> None:
     run("truncate", "-s", "4M", volume.path)
     run("mformat", "-i", volume.path, "-v", "CIDATA", "::")  # Linux shows it as a disk and as a partition
     for name, shown in ("first", "was created from the cidata volume"), ("second", "the cidata volume is ignored"):
-        g.unplug()
+        g.kill()
         run("mcopy", "-o", "-i", volume.path, *g.seed({"user-data": "", "meta-data": f"local-hostname: {name}"}).iterdir(), "::")
-        g.start(f"{g.disk.drive('virtio-blk-pci')} {volume.drive('virtio-blk-pci')}")
+        g.launch(f"{g.disk.drive('virtio-blk-pci')} {volume.drive('virtio-blk-pci')}")
         g.wait(shown)
         assert g.config() == "name: first\n"
 
@@ -53,14 +53,14 @@ def the_other_formats_of_proxmox_get_a_warning(g: Guest) -> None:
     for label in "config-2", "CONTEXT":
         g.new_disk()
         run("genisoimage", "-quiet", "-R", "-V", label, "-o", g.dir / "cd.iso", g.seed({}))
-        g.start(f"{g.disk.drive('virtio-blk-pci')} -drive id=cd,file=cd.iso,if=none,media=cdrom -device ide-cd,drive=cd")
+        g.launch(f"{g.disk.drive('virtio-blk-pci')} -drive id=cd,file=cd.iso,if=none,media=cdrom -device ide-cd,drive=cd")
         g.wait(f"NOTE +the {label} volume is ignored")
 
 
 def without_a_volume_no_driver_is_loaded_before_the_node_is_configured(g: Guest) -> None:
     g.new_disk()
     emulation.use_defaults_of_users()
-    g.start(g.disk.drive("virtio-blk-pci"), append="loglevel=7")
+    g.launch(g.disk.drive("virtio-blk-pci"), append="loglevel=7")
     later = g.wait("ahci")
     assert "configured" in g.console()[:later.start()], g.console()[:later.end()][-1500:]
 
@@ -72,4 +72,4 @@ if __name__ == "__main__":
                             the_other_formats_of_proxmox_get_a_warning,
                             without_a_volume_no_driver_is_loaded_before_the_node_is_configured], guest))
     finally:
-        guest.close()
+        guest.down()

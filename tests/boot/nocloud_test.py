@@ -17,7 +17,7 @@ PAGE = "docs/install/nocloud.md"
 
 class Guest(Pc):
     def new_disk(self) -> None:
-        self.unplug()
+        self.kill()
         self.disk = Disk(self.dir / "disk.img")
         run("cp", "--sparse=always", self.build / "keelson.img", self.disk.path)
         os.truncate(self.disk.path, 512 * MIB)
@@ -39,7 +39,7 @@ def an_invalid_volume_starts_nothing_and_says_why(g: Guest) -> None:
     g.new_disk()
     seed = g.seed({"user-data": "name: a\njion: {}\n", "meta-data": ""})
     run("xorriso", "-as", "mkisofs", "-R", "-V", "CIDATA", "-o", g.dir / "invalid.iso", seed)
-    g.start(f"{g.disk.drive('virtio-blk-pci')} -drive id=cd,file=invalid.iso,if=none,media=cdrom -device ide-cd,drive=cd")
+    g.launch(f"{g.disk.drive('virtio-blk-pci')} -drive id=cd,file=invalid.iso,if=none,media=cdrom -device ide-cd,drive=cd")
     g.wait("the cidata volume: user-data: line 2, column 1: 'jion'")
     assert "boot ms" not in g.console() and "keelson.yaml" not in run("mdir", "-i", f"{g.disk.path}@@1M")
 
@@ -51,11 +51,11 @@ def the_volume_of_the_guide_gives_name_address_and_ca(g: Guest) -> None:
                  .replace("192.0.2.1}]", "10.0.2.2}]\n    wakeonlan: true\n    nameservers: {search: [Home.Test, a_b]}"))
     shell.done.add(block)
     shell.check_all_run("tests/boot/nocloud_test.py")
-    g.kubeconfig = shell.dir / "node1/admin.kubeconfig"
+    g.credentials = shell.dir / "node1/admin.kubeconfig"
     g.monitor(f"change cd {shell.dir}/seed.iso raw")
     g.wait_ready()
     g.wait(r"keelson.yaml was created from the cidata volume[^$]*network-config: eth0: ignored: wakeonlan")
-    assert g.kubectl("get", "nodes", "-o", "name") == "node/node1\n"
+    assert g.k("get", "nodes", "-o", "name") == "node/node1\n"
     g.wait(r'\n +network-config: DNS: ignored: search "a_b": expected a domain name')
     assert "10.0.2.15/24" in g.config() and "home.test" in g.config()
 
@@ -66,4 +66,4 @@ if __name__ == "__main__":
         sys.exit(steps.run([an_invalid_volume_starts_nothing_and_says_why, the_volume_of_the_guide_gives_name_address_and_ca],
                            guest))
     finally:
-        guest.close()
+        guest.down()

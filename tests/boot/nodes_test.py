@@ -28,7 +28,7 @@ def address(node):
 
 def connects(c, a, b, seconds):
     """A connection from a to the API of b."""
-    return c.inside(f"nc -w {seconds} {address(b)} 6443 -e true >/dev/null 2>&1; echo $?", node=a).strip() == "0"
+    return c.shell(f"nc -w {seconds} {address(b)} 6443 -e true >/dev/null 2>&1; echo $?", node=a).strip() == "0"
 
 
 def reaches(c, a, b):
@@ -103,7 +103,7 @@ def slow_disk(c):
     def write():
         place = "/proc/1/root/state"
         began = time.time()
-        c.inside(f"dd if=/dev/zero of={place}/filler bs=64k count=64 oflag=direct conv=fsync 2>&1; rm {place}/filler", node="node2")
+        c.shell(f"dd if=/dev/zero of={place}/filler bs=64k count=64 oflag=direct conv=fsync 2>&1; rm {place}/filler", node="node2")
         return time.time() - began
 
     def limits():
@@ -166,7 +166,7 @@ def main():
                     break
             print(f"# {time.time() - began:.1f} s", flush=True)
         if failed:
-            c.show_console()
+            c.print_logs()
     finally:
         c.down()
     sys.exit(1 if failed else 0)

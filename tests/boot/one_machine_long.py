@@ -29,11 +29,11 @@ disk = pc.disk
 pc.devices = (f"{disk.drive('nvme,serial=BOOT1')} -device virtio-scsi-pci "
               "-smbios type=1,manufacturer=Acme,product=Anvil,serial=A-17")
 shell = pages.Shell(str(pc.dir))
-shell.env["KUBECONFIG"] = str(pc.kubeconfig)
+shell.env["KUBECONFIG"] = str(pc.kubeconfig())
 
 
 def status() -> Object:
-    return dict(pc.api.get("nodemachine", "node1")["status"])
+    return dict(pc.api().get("nodemachine", "node1")["status"])
 
 
 def disks() -> dict[str, Object]:
@@ -77,26 +77,26 @@ def hotplug() -> None:
 
 
 def start_pod(name: str, script: str, **container: Object) -> None:
-    pc.api.create(pod(
+    pc.api().create(pod(
         name, script, {"hostPath": {"path": "/data/app", "type": "DirectoryOrCreate"}}, container, nodeName="node1",
         terminationGracePeriodSeconds=30))
-    pc.api.wait_condition("pod", name)
+    pc.api().wait_condition("pod", name)
 
 
 def reboot() -> None:
     """a reboot runs the pods' hooks, and happens once"""
-    pc.load_busybox()
+    pc.load_images("busybox")
     start_pod("writer", "trap 'echo signal >>/v/log; exit' TERM; touch /v/log; sleep 10000 & wait",
               lifecycle={"preStop": {"exec": {"command": ["sh", "-c", "echo hook >>/v/log"]}}})
-    until(lambda: inside(pc.api, "writer", "ls /v/log"))  # its trap is set
+    until(lambda: inside(pc.api(), "writer", "ls /v/log"))  # its trap is set
     before, position = status()["bootID"], len(pc.console())
     said = shell.run(PAGE, "Reboot a node")
     expect("only control plane node" in said and "(dry run)" in said, said)
     expect(status()["bootID"] != before, "the boot ID has not changed")
-    same(pc.api.get("pod", "writer")["status"]["reason"], "Terminated")
+    same(pc.api().get("pod", "writer")["status"]["reason"], "Terminated")
     start_pod("reader", "trap exit TERM; cat /v/log; sleep 10000 & wait")
-    until(lambda: pc.api.logs("reader"), lambda log: log == "hook\nsignal\n")
-    until(lambda: pc.kubectl("get", "events"), lambda events: all(r in events for r in ("RebootRequested", "Rebooted", "PowerRequestCompleted")))
+    until(lambda: pc.api().logs("reader"), lambda log: log == "hook\nsignal\n")
+    until(lambda: pc.k("get", "events"), lambda events: all(r in events for r in ("RebootRequested", "Rebooted", "PowerRequestCompleted")))
     same(pc.console()[position:].count("Keelson: restarting"), 1)
 
 
@@ -106,19 +106,19 @@ def attributes() -> str:
 
 def reset() -> None:
     """a reset that loses power is finished at the next boot, immutable files included"""
-    pc.kubectl("create", "configmap", "old")
-    before, position = pc.api.get("node", "node1")["metadata"]["uid"], len(pc.console())
+    pc.k("create", "configmap", "old")
+    before, position = pc.api().get("node", "node1")["metadata"]["uid"], len(pc.console())
     shell.run(PAGE, "Start over on a single node")
     pc.wait("Keelson: restarting", after=position)
-    pc.unplug()
+    pc.kill()
     same(attributes(), "GUID:48,49,50")
-    pc.start(pc.devices)
+    pc.launch(pc.devices)
     pc.wait("the reset is complete")
     pc.wait_ready()
-    expect(pc.api.get("node", "node1")["metadata"]["uid"] != before, "the Node is the old one")
-    left = pc.kubectl("get", "configmaps,pods", "-o", "name")
+    expect(pc.api().get("node", "node1")["metadata"]["uid"] != before, "the Node is the old one")
+    left = pc.k("get", "configmaps,pods", "-o", "name")
     expect("old" not in left and "pod/" not in left, left)
-    until(lambda: pc.api.get("nodemachine", "node1"), lambda m: m["status"]["bootID"] and "power" not in m["spec"])
+    until(lambda: pc.api().get("nodemachine", "node1"), lambda m: m["status"]["bootID"] and "power" not in m["spec"])
     until(attributes, lambda now: now == "GUID:48")
 
 
@@ -143,5 +143,5 @@ if __name__ == "__main__":
         if not passed:
             print("".join(f"# {line}\n" for line in pc.console().splitlines()[-80:]))
     finally:
-        pc.close()
+        pc.down()
     sys.exit(0 if passed else 1)

@@ -20,14 +20,14 @@ class Worn(Guest):
     data: Disk
 
     def boot_with(self, worn: Disk | None) -> None:
-        self.unplug()
+        self.kill()
         (self.dir / "faults").write_text('[inject-error]\nevent = "none"\niotype = "write"\nerrno = "5"\n')
         self.devices = " ".join(disk.drive(f"nvme,serial={name}").replace("file=", "file=blkdebug:faults:" if disk is worn else "file=")
                                 for name, disk in (("SYSTEM", self.disk), ("DATA", self.data)))
         self.boot()
 
     def data_disk(self) -> dict[str, str]:
-        return dict(self.api.get("nodemachine", "node1").get("status", {}).get("dataDisks", [{}])[0])
+        return dict(self.api().get("nodemachine", "node1").get("status", {}).get("dataDisks", [{}])[0])
 
     def curl(self, token: str, path: str, *options: str) -> str:
         return run("curl", "-sSk", "--noproxy", "*", "--fail-with-body", "-H", f"Authorization: Bearer {token}", *options,
@@ -36,7 +36,7 @@ class Worn(Guest):
     def log_in(self) -> str:
         cluster.retry(lambda: self.curl("", "/ui/", "-o", "page"))
         code = self.wait(r"rescue +https://10\.0\.2\.15:10270  code (\S+)\s")[1]
-        return self.curl(code, "/session", "--data-binary", f"@{self.kubeconfig.parent}/recovery-passphrase.txt")
+        return self.curl(code, "/session", "--data-binary", f"@{self.kubeconfig().parent}/recovery-passphrase.txt")
 
     def copies(self, token: str, name: str) -> None:
         volume = next(v for v in map(json.loads, self.curl(token, "/volumes").splitlines()) if v.get("name") == name)
@@ -55,9 +55,9 @@ def a_node_has_volumes_on_two_disks(g: Worn) -> None:
     g.boot_with(None)
     g.wait_ready()
     status = until(g.data_disk, lambda disk: disk.get("phase") == "Ready", seconds=300)
-    g.api.apply({"apiVersion": "machine.keelson.dev/v1alpha1", "kind": "Backup", "metadata": {"name": "local"}, "spec": {"encryptAtRest": True}})
-    until(lambda: g.api.get("backups.machine.keelson.dev", "local").get("status", {}).get("phase") == "Ready", seconds=300)
-    g.power_off()
+    g.api().apply({"apiVersion": "machine.keelson.dev/v1alpha1", "kind": "Backup", "metadata": {"name": "local"}, "spec": {"encryptAtRest": True}})
+    until(lambda: g.api().get("backups.machine.keelson.dev", "local").get("status", {}).get("phase") == "Ready", seconds=300)
+    g.stop()
     volume = f"/keelson-{status['id']}/on-data"
     for command in f"mkdir {volume}", f"write {g.dir}/photo {volume}/photo":
         run("debugfs", "-w", "-R", command, f"{g.data.path}?offset={g.data.offset('KEELSON-DATA')}")
@@ -88,4 +88,4 @@ if __name__ == "__main__":
         sys.exit(steps.run([a_node_has_volumes_on_two_disks, a_data_disk_is_mounted_read_only,
                             the_system_disk_is_mounted_read_only_after_a_power_cut], guest))
     finally:
-        guest.close()
+        guest.down()

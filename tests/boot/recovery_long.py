@@ -25,7 +25,7 @@ def the_owner_becomes_an_administrator(g: Guest) -> None:
     g.boot()
     g.wait_ready()
     fingerprint = re.findall(r"CA +((?:[0-9A-F]{2}:){15}[0-9A-F]{2})", g.console())[-1]
-    server = re.findall(r"server: *(\S+)", Path(g.kubeconfig).read_text())[0]
+    server = re.findall(r"server: *(\S+)", Path(g.kubeconfig()).read_text())[0]
     g.shell.script(f"""keelson access recover --server {server} --ca-fingerprint {fingerprint}
                        keelson access issue dave --admin --kubeconfig recovery.kubeconfig
                        keelson logs --rescue 127.0.0.1 keys --kubeconfig dave.kubeconfig >keys.log""")
@@ -34,7 +34,7 @@ def the_owner_becomes_an_administrator(g: Guest) -> None:
 
 def it_leaves_an_event_and_no_file(g: Guest) -> None:
     def check() -> None:
-        assert "AccessRecovered" in g.kubectl("get", "events")
+        assert "AccessRecovered" in g.k("get", "events")
         assert "recovery.pub" not in files_on_the_boot_partition(g)
     cluster.retry(check, 120)
 
@@ -44,4 +44,4 @@ if __name__ == "__main__":
     try:
         sys.exit(steps.run([the_owner_becomes_an_administrator, it_leaves_an_event_and_no_file], guest))
     finally:
-        guest.close()
+        guest.down()

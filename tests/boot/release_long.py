@@ -163,7 +163,7 @@ def use(step: Callable[[release_use.Machine], None], download: release_use.Downl
         record_blocks(*machine.shell.done)
     finally:
         (BUILD / f"{download.arch}-{step.__name__}.log").write_text(machine.console())
-        machine.close()
+        machine.down()
 
 
 def is_chosen(step: Callable[..., None]) -> bool:

@@ -53,7 +53,7 @@ class Machine(Pc):
 
     def __init__(self, download: Download) -> None:
         super().__init__(download.dir / "machine", download.build)
-        self.download, self.kubeconfig = download, self.dir / "admin.kubeconfig"
+        self.download, self.credentials = download, self.dir / "admin.kubeconfig"
         self.ingress = f"127.0.0.1:{cluster.free_port()}"
         self.shell = pages.Shell(str(self.dir))
         shutil.rmtree(self.shell.dir)
@@ -91,14 +91,14 @@ class Machine(Pc):
 
     def wait_node(self) -> None:
         self.wait(r"the runtime is up|boot ms: .*Ready \d", PATIENCE_S)
-        cluster.retry(lambda: self.kubectl("wait", "--for=condition=Ready", "node", "--all"), 600, 3)
+        cluster.retry(lambda: self.k("wait", "--for=condition=Ready", "node", "--all"), 600, 3)
 
     def runs_a_first_app(self) -> None:
         self.wait_node()
-        first_app.load_image(self.kubeconfig, self.download.app, self.dir / "keelson")
-        first_app.check("docs/install/download.md", self.kubeconfig, self.ingress, load=False)
-        found = (self.kubectl("get", "nodemachines", "-o=jsonpath={.items[0].status.version}"),
-                 self.kubectl("get", "nodes", "-o=jsonpath={.items[0].status.nodeInfo.architecture}"))
+        first_app.load_image(self.kubeconfig(), self.download.app, self.dir / "keelson")
+        first_app.check("docs/install/download.md", self.kubeconfig(), self.ingress, load=False)
+        found = (self.k("get", "nodemachines", "-o=jsonpath={.items[0].status.version}"),
+                 self.k("get", "nodes", "-o=jsonpath={.items[0].status.nodeInfo.architecture}"))
         assert found == (self.download.version, self.download.arch), found
 
     def missing_packages(self) -> list[str]:
@@ -119,7 +119,7 @@ def image(m: Machine) -> None:
 def qcow2(m: Machine) -> None:
     """the qcow2 boots with a NoCloud volume"""
     m.shell.run(PAGE, "Start a virtual machine")
-    m.kubeconfig = m.dir / "node1/admin.kubeconfig"
+    m.credentials = m.dir / "node1/admin.kubeconfig"
     m.boot(m.dir / "node1.qcow2", *"-device virtio-scsi-pci -drive id=seed,file=seed.iso,media=cdrom,if=none -device scsi-cd,drive=seed".split())
     m.runs_a_first_app()
 
@@ -174,8 +174,8 @@ def package(m: Machine) -> None:
     shutil.copy(m.download.file(".deb"), root / "keelson.deb")
     m.boot_host(root, INSTALL)
     m.runs_a_first_app()
-    m.kubectl("create", "cronjob", "yearly", f"--image={first_app.IMAGE}", "--schedule=0 0 1 1 *")
-    m.kubectl("patch", "cronjob/yearly", "-p", '{"spec": {"timeZone": "Europe/Berlin"}}')
+    m.k("create", "cronjob", "yearly", f"--image={first_app.IMAGE}", "--schedule=0 0 1 1 *")
+    m.k("patch", "cronjob/yearly", "-p", '{"spec": {"timeZone": "Europe/Berlin"}}')
     assert not m.missing_packages(), m.missing_packages()
 
 

@@ -24,7 +24,7 @@ def use() -> None:
 
 def check(c: cluster.Cluster) -> None:
     """Of node1, which has an inspector."""
-    mount = c.kubectl("exec", "inspector", "--", "grep", " /state ", "/proc/1/mounts", node="node1")
+    mount = c.kubectl("node1", "exec", "inspector", "--", "grep", " /state ", "/proc/1/mounts")
     assert " ext4 rw" in mount and "prjquota" not in mount, mount
-    blocks = c.kubectl("exec", "inspector", "--", "stat", "-f", "-c", "%b", "/proc/1/root/state", node="node1")
+    blocks = c.kubectl("node1", "exec", "inspector", "--", "stat", "-f", "-c", "%b", "/proc/1/root/state")
     assert int(blocks) * 4096 > 100 * MIB, f"it was not grown: {blocks} blocks"

@@ -56,21 +56,21 @@ def write(build: Path, out: Path) -> None:
     manifest = [{"Config": "c.json", "RepoTags": ["example.test/starts:1"], "Layers": ["l.tar"]}]
     (pc.dir / "image.tar").write_bytes(layers.tar({"l.tar": layer, "c.json": json.dumps(image).encode(),
                                                    "manifest.json": json.dumps(manifest).encode()}))
-    pc.start(disk.drive("virtio-blk-pci"), bios=True)
+    pc.launch(disk.drive("virtio-blk-pci"), bios=True)
     pc.wait_ready()
     pods.until(disk.partitions, lambda found: "KEELSON-BOOT" in found)
-    pc.api.create(pods.thing("NodeConfiguration", "kept", "machine.keelson.dev/v1alpha1", spec={"config": {"pods": {"max_pods": MAX_PODS}}}))
-    pc.api.wait_condition("nodeconfiguration", "kept", "Applied")
-    run(build / "keelson", "image", "load", "--kubeconfig", pc.kubeconfig, pc.dir / "image.tar")
-    pc.kubectl("create", "secret", "generic", "kept", "--from-literal=word=precious")
+    pc.api().create(pods.thing("NodeConfiguration", "kept", "machine.keelson.dev/v1alpha1", spec={"config": {"pods": {"max_pods": MAX_PODS}}}))
+    pc.api().wait_condition("nodeconfiguration", "kept", "Applied")
+    run(build / "keelson", "image", "load", "--kubeconfig", pc.kubeconfig(), pc.dir / "image.tar")
+    pc.k("create", "secret", "generic", "kept", "--from-literal=word=precious")
     for thing in (pods.thing("PersistentVolumeClaim", "kept", spec={"accessModes": ["ReadWriteOnce"],
                                                                     "resources": {"requests": {"storage": "10Mi"}}}),
                   pods.pod("kept", volume={"persistentVolumeClaim": {"claimName": "kept"}}, nodeName=None,
                            container={"image": "example.test/starts:1", "command": ["/program"]})):
-        pc.api.create(thing)
-    pods.until(lambda: pc.api.logs("kept"), lambda log: log == "start\n", 200)
-    pc.api.create(pods.thing("ConfigMap", "before", data=identity(pc)))
-    pc.unplug()
+        pc.api().create(thing)
+    pods.until(lambda: pc.api().logs("kept"), lambda log: log == "start\n", 200)
+    pc.api().create(pods.thing("ConfigMap", "before", data=identity(pc)))
+    pc.kill()
     run("mcopy", "-i", f"{disk.path}@@1M", LOADER, pc.dir / "loader.efi")
     with disk.path.open("rb") as f:
         esp = f.read(disk.offset())
@@ -81,7 +81,7 @@ def write(build: Path, out: Path) -> None:
     for first, last in re.findall(r"\([\d-]+\):(\d+)(?:-(\d+))?", inode):  # its extents, without the blocks of their tree
         disk.write(start + int(first) * 4096, bytes((int(last or first) - int(first) + 1) * 4096))
     pack_without_grub(disk.copy("disk"), build, out)
-    pc.close()
+    pc.down()
 
 
 def pack_without_grub(disk: Disk, build: Path, out: Path) -> None:
@@ -101,16 +101,16 @@ def system_image(build: Path) -> str:
 
 
 def identity(pc: Pc) -> dict[str, str]:
-    [node] = pc.api.list("nodes")
+    [node] = pc.api().list("nodes")
     return {"name": node["metadata"]["name"], "machineID": node["status"]["nodeInfo"]["machineID"]}
 
 
 class Machine(Pc):
     def unpack(self, release: str = "a5e3c93") -> None:
         """The administrator's certificate is made here, so that it is valid today."""
-        self.unplug()
+        self.kill()
         run("tar", "-C", self.dir, "-xf", Path(__file__).with_name(f"disk-{release}.tar.xz").absolute())
-        self.disk, self.kubeconfig = Disk(self.dir / "disk.img"), self.dir / "kubeconfig"
+        self.disk, self.credentials = Disk(self.dir / "disk.img"), self.dir / "kubeconfig"
         config = run("mtype", "-i", f"{self.disk.path}@@1M", "::keelson.yaml")
         blocks = re.findall(r"(?s)-----BEGIN.*?-----END [A-Z ]+-----", re.sub(r"\\n|\n +", "\n", config))
         (self.dir / "ca.pem").write_text("".join(f"{block}\n" for block in blocks))
@@ -119,25 +119,25 @@ class Machine(Pc):
             "basicConstraints=CA:FALSE", "-keyout", "admin.key", "-out", "admin.pem", cwd=self.dir)
         run("openssl", "x509", "-in", "ca.pem", "-out", "ca.crt", cwd=self.dir)
         ca, certificate, key = (base64.b64encode((self.dir / name).read_bytes()).decode() for name in ("ca.crt", "admin.pem", "admin.key"))
-        self.kubeconfig.write_text(json.dumps({
+        self.kubeconfig().write_text(json.dumps({
             "current-context": "x", "contexts": [{"name": "x", "context": {"cluster": "x", "user": "x"}}],
             "clusters": [{"name": "x", "cluster": {"server": f"https://127.0.0.1:{self.port}", "certificate-authority-data": ca}}],
             "users": [{"name": "x", "user": {"client-certificate-data": certificate, "client-key-data": key}}]}))
 
     def has_everything(self, starts: int) -> None:
         self.wait_ready()
-        pods.until(lambda: self.api.logs("kept"), lambda log: log == "start\n" * starts, 200)
-        pods.same(base64.b64decode(self.api.get("secret", "kept")["data"]["word"]), b"precious")
-        pods.same(identity(self), {"name": "keelson", **self.api.get("configmap", "before")["data"]})
+        pods.until(lambda: self.api().logs("kept"), lambda log: log == "start\n" * starts, 200)
+        pods.same(base64.b64decode(self.api().get("secret", "kept")["data"]["word"]), b"precious")
+        pods.same(identity(self), {"name": "keelson", **self.api().get("configmap", "before")["data"]})
 
 
 def it_opens_whole_and_says_that_the_system_image_is_missing(m: Machine) -> None:
     m.unpack()
     run("mcopy", "-o", "-i", f"{m.disk.path}@@1M", m.build / "keelson.efi", LOADER)
-    m.start(m.disk.drive("nvme,serial=1"), firmware=True)
+    m.launch(m.disk.drive("nvme,serial=1"), firmware=True)
     m.has_everything(2)
     m.wait("no system image, so only basic drivers are available")
-    m.power_off()
+    m.stop()
     assert re.search(r"Total journal size: +16M\n", run("dumpe2fs", "-h", m.disk.state))
 
 
@@ -145,7 +145,7 @@ def with_the_system_image_it_gets_the_second_boot_partition(m: Machine) -> None:
     state = m.disk.partitions()["KEELSON-STATE"]
     m.disk.debugfs("mkdir system")
     m.disk.debugfs(f"write {m.build}/system.img {system_image(m.build)}")
-    m.start(m.disk.drive("virtio-blk-pci"))
+    m.launch(m.disk.drive("virtio-blk-pci"))
     m.has_everything(3)
     now = pods.until(m.disk.partitions, lambda found: "KEELSON-BOOT" in found)
     assert (now["KEELSON-STATE"]["start"], now["KEELSON-STATE"]["size"]) == (state["start"], state["size"])
@@ -178,13 +178,13 @@ def confirm_in_the_second_slot(m: Machine, release: str, bios: bool) -> None:
         run(m.dir / "image/mkbios", next(emulation.DEPS.glob("firmware-*/grub")), m.dir / "bios")
         run("sh", "-ec", f". image/bios.sh; bios_install bios/grub.img disk.img {GRUB_SECTOR}", cwd=m.dir)
     add_system_image(m)
-    m.start(f"{m.disk.drive('virtio-blk-pci')} {kernel_shutdown.thermal_zone(m)}", firmware=not bios, bios=bios)
+    m.launch(f"{m.disk.drive('virtio-blk-pci')} {kernel_shutdown.thermal_zone(m)}", firmware=not bios, bios=bios)
     m.has_everything(2)
     name = identity(m)["name"]
-    old, new = pods.until(lambda: m.api.get("nodemachine", name)["status"]["slots"], lambda slots: slots[1]["state"] == "Good")
+    old, new = pods.until(lambda: m.api().get("nodemachine", name)["status"]["slots"], lambda slots: slots[1]["state"] == "Good")
     assert release in old["version"] and old["state"] == "Good" and new["version"] == version and new["booted"], (old, new)
-    pods.same(m.api.get("node", name)["status"]["capacity"]["pods"], str(MAX_PODS))
-    m.api.wait_condition("nodeconfiguration", "kept", "Applied")
+    pods.same(m.api().get("node", name)["status"]["capacity"]["pods"], str(MAX_PODS))
+    m.api().wait_condition("nodeconfiguration", "kept", "Applied")
     pods.same(m.disk.partitions(), layout)
     assert "this release is on trial" in m.console() and not re.search("no system image|checking the state partition", m.console())
 
@@ -198,7 +198,7 @@ def a_released_bios_boot_loader_starts_this_release_on_trial(m: Machine) -> None
 
 
 def overheating_stops_the_pods_of_the_upgraded_node(m: Machine) -> None:
-    m.load_busybox()
+    m.load_images("busybox")
     kernel_shutdown.start_witness(m, "database")
     kernel_shutdown.overheat(m)
     m.wait("database has ended")
@@ -217,4 +217,4 @@ if __name__ == "__main__":
                             a_released_bios_boot_loader_starts_this_release_on_trial,
                             overheating_stops_the_pods_of_the_upgraded_node], machine))
     finally:
-        machine.close()
+        machine.down()

@@ -22,7 +22,7 @@ class Guest(Pc):
         self.config = (self.dir / name / "keelson.yaml").read_text()
         self.shell = pages.Shell(str(self.dir / name))
         # The node's certificate has this address too, and the test has a network namespace of its own.
-        self.shell.env.update(KUBECONFIG=str(self.kubeconfig), ADDRESS="127.0.0.1")
+        self.shell.env.update(KUBECONFIG=str(self.kubeconfig()), ADDRESS="127.0.0.1")
         self.shell.run(RESCUE, "1. Extract your credentials")
 
     def put_unchecked(self, text: str) -> None:
@@ -31,9 +31,9 @@ class Guest(Pc):
             env={**os.environ, "MTOOLS_SKIP_CHECK": "1"})
 
     def boot(self, firmware: bool = False, address: str = "10.0.2.15") -> None:
-        self.start(self.devices or self.disk.drive("virtio-blk-pci"), firmware=firmware)
+        self.launch(self.devices or self.disk.drive("virtio-blk-pci"), firmware=firmware)
         self.wait(r"Keelson \S+")
         self.monitor(f"hostfwd_add net0 tcp:127.0.0.1:10270-{address}:10270")
 
     def logs(self, query: str) -> str:
-        return str(cluster.retry(lambda: self.api.text(f"/api/v1/nodes/node1/proxy/logs/{query}")))
+        return str(cluster.retry(lambda: self.api().text(f"/api/v1/nodes/node1/proxy/logs/{query}")))

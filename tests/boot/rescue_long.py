@@ -15,15 +15,15 @@ import steps  # noqa: E402
 
 
 def inside(g: Guest, script: str) -> str:
-    return str(cluster.retry(lambda: g.kubectl("exec", "inspector", "--", "sh", "-c", script), 180))
+    return str(cluster.retry(lambda: g.k("exec", "inspector", "--", "sh", "-c", script), 180))
 
 
 def a_restarted_journal_loses_and_repeats_nothing(g: Guest) -> None:
     g.prepare()
     g.boot(firmware=True)
     g.wait_ready()
-    g.load_busybox()
-    g.kubectl("create", "--validate=false", "-f", "-", text=json.dumps(pods.pod("inspector", nodeName=None, **pods.INSPECTOR)))
+    g.load_images("busybox")
+    g.k("create", "--validate=false", "-f", "-", input=json.dumps(pods.pod("inspector", nodeName=None, **pods.INSPECTOR)))
     pods.same(inside(g, "cd /proc/sys/kernel; cat hardlockup_panic softlockup_panic hung_task_panic").split(), ["1", "0", "0"])
     incidents.expect_kill("journal")
     inside(g, "echo before >/host/dev/kmsg; kill -9 $(grep -lx journal /proc/[0-9]*/comm | cut -d/ -f3); echo meanwhile >/host/dev/kmsg")
@@ -45,7 +45,7 @@ def a_panic_is_in_the_log_of_its_boot(g: Guest) -> None:
 
 
 def a_broken_file_keeps_its_static_address_and_the_stored_ca(g: Guest) -> None:
-    g.power_off()
+    g.stop()
     g.put_unchecked("name: node1\npods: [\nnetwork:\n  addresses: [10.0.2.77/24]\n  mtuu: 1\n")
     g.boot(address="10.0.2.77")
     g.wait(r"addresses +10\.0\.2\.77")
@@ -55,7 +55,7 @@ def a_broken_file_keeps_its_static_address_and_the_stored_ca(g: Guest) -> None:
 
 
 def a_blank_node_without_a_ca_says_so_on_the_console(g: Guest) -> None:
-    g.unplug()
+    g.kill()
     g.disk = g.flash("blank")
     g.put_unchecked("join: {token: short}\n")
     g.boot()
@@ -63,7 +63,7 @@ def a_blank_node_without_a_ca_says_so_on_the_console(g: Guest) -> None:
 
 
 def a_node_without_a_usable_state_partition_serves_its_log_and_takes_a_file(g: Guest) -> None:
-    g.unplug()
+    g.kill()
     g.prepare("broken")
     state = g.disk.partitions()["KEELSON-STATE"]
     g.disk.write(state["start"] * 512, bytes(state["size"] * 512))
@@ -77,7 +77,7 @@ def a_node_without_a_usable_state_partition_serves_its_log_and_takes_a_file(g: G
     (g.shell.dir / "keelson.yaml").write_text(g.config + "pods: {max_pods: 77}\n")
     assert "the node reboots" in g.shell.run(RESCUE, "4. Replace keelson.yaml")
     g.wait("Keelson: restarting")
-    g.unplug()
+    g.kill()
     assert "max_pods: 77" in run("mtype", "-i", f"{g.disk.path}@@1M", "::keelson.yaml")
 
 
@@ -89,4 +89,4 @@ if __name__ == "__main__":
                             a_blank_node_without_a_ca_says_so_on_the_console,
                             a_node_without_a_usable_state_partition_serves_its_log_and_takes_a_file], guest))
     finally:
-        guest.close()
+        guest.down()

@@ -46,13 +46,13 @@ class Machine(UefiMachine):
             self.secrets = fill(source.api)
             run(source.binary, "backup", "--plain", "--kubeconfig", f"{source.data}/admin.kubeconfig", self.backup)
         finally:
-            source.discard()
+            source.down()
 
     def has_restored(self, disk: Disk) -> None:
         for n in 0, self.secrets // 2, self.secrets - 1:
-            assert self.api.get("secret", f"s{n}")["data"]["a"] == secret(n), f"s{n} differs"
+            assert self.api().get("secret", f"s{n}")["data"]["a"] == secret(n), f"s{n} differs"
         until(disk.partitions, lambda found: "KEELSON-BACKUP" not in found and "KEELSON-BOOT" in found)
-        self.power_off()
+        self.stop()
         with self.backup.open("rb") as f:
             sample = os.pread(f.fileno(), 64, 20 * MIB)
         with disk.path.open("rb") as f:
@@ -65,14 +65,14 @@ def image(m: Machine) -> None:
     run(m.build / "keelson", "restore", m.backup, "--image", disk.path)
     assert "KEELSON-BACKUP" in disk.partitions()
     os.truncate(disk.path, 1024 * MIB)
-    m.start(disk.drive("virtio-blk-pci"), memory_mib=1024)
+    m.launch(disk.drive("virtio-blk-pci"), memory_mib=1024)
     m.wait_ready()
     m.has_restored(disk)
-    m.start(disk.drive("virtio-blk-pci"), memory_mib=1024)
+    m.launch(disk.drive("virtio-blk-pci"), memory_mib=1024)
     m.wait_ready()
     boot = disk.partitions()["KEELSON-BOOT"]
     same((boot["start"] + boot["size"]) * 512, 1023 * MIB)
-    m.unplug()
+    m.kill()
 
 
 def iso(m: Machine) -> None:

@@ -37,7 +37,7 @@ class Node(UefiMachine, slots.Node):
         (self.dir / "tpm").mkdir()
 
     def power_on(self, disk: Disk | None = None) -> None:
-        self.unplug()
+        self.kill()
         if self.tpm:
             self.tpm.wait(60)
         (self.dir / "tpm/socket").unlink(missing_ok=True)
@@ -67,7 +67,7 @@ def enroll(n: Node) -> None:
     n.boot()
     until(lambda: n.status().get("encryption", {}).get("tpm"), bool, 300)
     assert ENABLED not in n.console()
-    n.power_off()
+    n.stop()
     n.power_on()
     n.choose_enrollment()
     n.wait_ready(after=n.wait(ENABLED, SLOW).end())
@@ -76,7 +76,7 @@ def enroll(n: Node) -> None:
 
 def deployment(n: Node) -> None:
     """it runs a Deployment on a kernel that is locked down"""
-    n.kubectl("uncordon", "node1")
+    n.k("uncordon", "node1")
     same(n.run_deployment("node1", "mount -t securityfs none /tmp; cat /tmp/lockdown"), "none [integrity] confidentiality\n")
 
 
@@ -84,7 +84,7 @@ def arguments(n: Node) -> None:
     """kernel.arguments are refused by name"""
     message = kernel_arguments.change(n, ["nosmt"], "Refused")
     assert "kernel.arguments: Secure Boot is on" in message and "CMDLINE" in message, message
-    n.api.delete("nodeconfiguration", "arguments")
+    n.api().delete("nodeconfiguration", "arguments")
 
 
 def upgrade(n: Node) -> None:
@@ -113,7 +113,7 @@ def modified(n: Node) -> None:
     image, file = Disk(n.signed / "keelson-1-amd64.img"), n.dir / "file"
     for path, refusal in (("BOOT/BOOTX64.EFI", "failed to load Boot.*Access Denied"),
                           (f"Linux/keelson-1-{releases.current()}.efi", "Error loading .*keelson-1.*Access denied")):
-        n.unplug()
+        n.kill()
         disk = image.copy("modified")
         run("mcopy", "-n", "-i", f"{disk.path}@@1M", f"::EFI/{path}", file)
         flip_bit(file)
@@ -121,7 +121,7 @@ def modified(n: Node) -> None:
         n.power_on(disk)
         n.wait(refusal)
         assert "boot ms" not in n.console()
-    n.unplug()
+    n.kill()
     disk, name = image.copy("modified"), (n.build / "system.verity").read_text()[:16]
     run("truncate", "-s", "1G", disk.path)
     at = disk.offset() + 4096 * int(disk.debugfs(f"bmap system/{name}.img 4000"))
@@ -134,7 +134,7 @@ def modified(n: Node) -> None:
 
 def split(n: Node) -> None:
     """the signed chainloader starts a split kernel image, unless one bit of it is changed"""
-    n.unplug()
+    n.kill()
     disk, entry = Disk(n.signed / "keelson-1-amd64.img").copy("split"), f"::EFI/Linux/keelson-1-{releases.current()}.efi"
     esp = f"-i {disk.path}@@1M"
     n.shell.script(f"""truncate -s 1G {disk.path}; mcopy {esp} {entry} whole.efi; split -n 2 whole.efi part-
@@ -142,7 +142,7 @@ def split(n: Node) -> None:
         zstd -dc initrd.zst | cpio -i --to-stdout '*lib/chainloader.efi' >chainloader.efi
         mcopy -o {esp} chainloader.efi {entry}; mcopy {esp} part-aa ::EFI/Linux/keelson-a.head""")
     for expected in "slot a: the firmware refuses the kernel image", ENABLED:
-        n.unplug()
+        n.kill()
         flip_bit(n.shell.dir / "part-ab")
         n.shell.script(f"mcopy -o {esp} part-ab ::EFI/Linux/slot-a.tail")
         n.power_on(disk)

@@ -37,7 +37,7 @@ class Guest(UefiMachine):
         super().__init__(Path(cluster.BUILD, f"test-setup-{name}"))
         self.name, self.mac, self.address = name, f"52:54:00:00:00:{number}", f"{hosts.NETWORK}.{number}"
         self.disk = empty_disk(self, "disk", 4096)
-        self.kubeconfig = self.dir / "downloads" / KUBECONFIG
+        self.credentials = self.dir / "downloads" / KUBECONFIG
         hosts.ip("tuntap", "add", name, "mode", "tap")
         hosts.ip("link", "set", name, "master", hosts.BRIDGE, "up")
 
@@ -53,7 +53,7 @@ class Guest(UefiMachine):
             self.monitor(f"screendump {Path(directory, name).absolute()}.png -f png")
 
     def wait_node(self, name: str) -> None:
-        retry(lambda: self.kubectl("wait", "--for=condition=Ready", f"node/{name}"), SLOW, pause=5)
+        retry(lambda: self.k("wait", "--for=condition=Ready", f"node/{name}"), SLOW, pause=5)
 
     def wait_web(self) -> None:
         until(lambda: run("curl", "-sS", "--noproxy", "*", "-m", "10", f"http://{self.address}:{NODE_PORT}"),
@@ -67,7 +67,7 @@ class World:
             hosts.ip(*words.split())
         self.guests = self.bios, self.uefi = Guest("bios", 11), Guest("uefi", 12)
         for guest in self.guests:
-            stack.callback(guest.close)
+            stack.callback(guest.down)
         self.dir = self.bios.dir
         self.iso = make_media(self.dir, "iso")
         self.serve("dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--no-resolv", "--no-hosts", "--leasefile-ro", "--local=/#/",
@@ -96,7 +96,7 @@ def install(page: SetupPage, guest: Guest, step: str, *files: str, erase: bool =
     """From the completed form until the node is Ready."""
     page.picture(f"{step}-3-form")
     page.click("Continue")
-    page.download(guest.kubeconfig.parent, *files)
+    page.download(guest.kubeconfig().parent, *files)
     if erase:
         page.shows("/dev/vda holds another Keelson node")
         page.fill("Type /dev/vda to confirm", "/dev/vda")
@@ -153,9 +153,9 @@ def join(w: World) -> None:
 
 def deployment(w: World) -> None:
     """a Deployment on the second node answers through both"""
-    w.bios.kubectl("cordon", "node1")
-    w.bios.kubectl("create", "deployment", "web", f"--image={REGISTRY}/web:v1")
-    w.bios.kubectl("create", "service", "nodeport", "web", "--tcp=8080", f"--node-port={NODE_PORT}")
+    w.bios.k("cordon", "node1")
+    w.bios.k("create", "deployment", "web", f"--image={REGISTRY}/web:v1")
+    w.bios.k("create", "service", "nodeport", "web", "--tcp=8080", f"--node-port={NODE_PORT}")
     for guest in w.guests:
         guest.wait_web()
     w.page.click("Workloads")
@@ -166,10 +166,10 @@ def deployment(w: World) -> None:
 def restore(w: World) -> None:
     """the ISO's menu leads to the page on an installed machine, where a backup brings the Deployment back"""
     backup, uid = w.dir / "cluster.backup", ("get", "deployment", "web", "-o", "jsonpath={.metadata.uid}")
-    before = w.bios.kubectl(*uid)
-    backup.write_bytes(subprocess.check_output(["kubectl", "--kubeconfig", w.bios.kubeconfig, "get", "--raw",
+    before = w.bios.k(*uid)
+    backup.write_bytes(subprocess.check_output(["kubectl", "--kubeconfig", w.bios.kubeconfig(), "get", "--raw",
                                                 "/apis/machine.keelson.dev/v1alpha1/backups/now/content"], timeout=SLOW))
-    w.bios.unplug()
+    w.bios.kill()
     w.uefi.boot(w.iso)
     w.uefi.press("j")
     w.uefi.picture("restore-1-menu")
@@ -180,9 +180,9 @@ def restore(w: World) -> None:
     w.page.fill("Node name (optional)", "node2")
     w.page.fill("Backup passphrase (optional)", PASSPHRASE)
     w.page.fill("More settings, as in keelson.yaml (optional)", SETTINGS)
-    (w.uefi.kubeconfig.parent / RECOVERY).unlink()
+    (w.uefi.kubeconfig().parent / RECOVERY).unlink()
     install(w.page, w.uefi, "restore", KUBECONFIG, RECOVERY, erase=True)
-    same((w.uefi.kubectl(*uid), w.bios.kubectl(*uid, f"--server=https://{w.uefi.address}:6443")), (before, before))
+    same((w.uefi.k(*uid), w.bios.k(*uid, f"--server=https://{w.uefi.address}:6443")), (before, before))
     w.uefi.wait_web()
     w.page.open_console()
     w.page.settle()
@@ -191,7 +191,7 @@ def restore(w: World) -> None:
 
 def restart(w: World) -> None:
     """without a choice in its menu, the ISO starts the installed node on UEFI too"""
-    w.uefi.power_off()
+    w.uefi.stop()
     w.uefi.boot(w.iso)
     w.uefi.wait_web()
     assert "setup page  " not in w.uefi.console()

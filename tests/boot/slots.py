@@ -44,11 +44,11 @@ class Node(Pc):
 
     def power_on(self) -> None:
         """With the firmware's variables erased."""
-        self.start(f"{self.disk.drive('virtio-blk-pci')} {self.devices}", firmware=not self.bios, bios=self.bios)
+        self.launch(f"{self.disk.drive('virtio-blk-pci')} {self.devices}", firmware=not self.bios, bios=self.bios)
 
     def get(self, kind: str) -> Object:
         group = "/api/v1" if kind == "nodes" else "/apis/machine.keelson.dev/v1alpha1"
-        return dict(json.loads(self.api.text(f"{group}/{kind}/node1", timeout=30)))
+        return dict(json.loads(self.api().text(f"{group}/{kind}/node1", timeout=30)))
 
     def status(self) -> Object:
         return dict(self.get("nodemachines")["status"])
@@ -58,7 +58,7 @@ class Node(Pc):
         return {"booted" if s.get("booted") else "other": (s.get("version", ""), s["state"]) for s in self.status()["slots"]}
 
     def send(self, archive: Path) -> None:
-        result = releases.upload(self.kubeconfig, "node1", archive)
+        result = releases.upload(self.kubeconfig(), "node1", archive)
         assert result.returncode == 0, result.stderr
 
     def request(self, version: str, **more: Any) -> None:
@@ -68,7 +68,7 @@ class Node(Pc):
     def change(self, **more: Any) -> None:
         self.spec.update(more)
         patch = [{"op": "add", "path": "/spec", "value": {"release": self.spec}}]
-        self.api.patch("nodemachine", "node1", patch, type="json")
+        self.api().patch("nodemachine", "node1", patch, type="json")
 
     def reaches(self, phase: str, text: str = "") -> None:
         def outcome() -> Object:
@@ -83,7 +83,7 @@ class Node(Pc):
         same(self.status()["version"], version)
         until(self.slots, lambda now: now == {"booted": (version, "Good"), "other": other})
         same(self.get("nodes")["metadata"]["uid"], self.uid)
-        self.api.get("configmap", "kept")
+        self.api().get("configmap", "kept")
 
     def has_no_release_image(self) -> None:
         """A failed trial leaves its probe image, which holds only the shim, to garbage collection or the next trial."""
@@ -116,8 +116,8 @@ class Node(Pc):
         until(self.slots, lambda now: now == {"booted": (self.status()["version"], "Good"), "other": ("", "Empty")})
         until(self.disk.partitions, lambda found: len(found) == partitions)
         self.uid = self.get("nodes")["metadata"]["uid"]
-        self.kubectl("create", "configmap", "kept")
-        self.kubectl("cordon", "node1")
+        self.k("create", "configmap", "kept")
+        self.k("cordon", "node1")
         assert "on trial" not in self.console()
 
 
@@ -146,9 +146,9 @@ def refusals(n: Node) -> None:
     archive = n.releases.make_small(version)
     n.send(archive)
     os.truncate(archive, 9000)
-    assert "failed to load the image archive" in releases.upload(n.kubeconfig, "node1", archive).stderr
+    assert "failed to load the image archive" in releases.upload(n.kubeconfig(), "node1", archive).stderr
     run(releases.TOP / "image/oci/mkoci", n.dir / "stranger", "localhost/other:1", archive)
-    assert "not a Keelson release" in releases.upload(n.kubeconfig, "node1", archive).stderr
+    assert "not a Keelson release" in releases.upload(n.kubeconfig(), "node1", archive).stderr
     n.request(version)
     n.reaches("Refused", "not on this node")
     n.has_no_release_image()
@@ -187,7 +187,7 @@ def rollback(n: Node) -> None:
 
 def guide(n: Node) -> None:
     """the manual's Upgrade objects install an uploaded release on a cordoned node, and roll it back by hand"""
-    old, new, reader = n.status()["version"], next(n.versions), UpgradeGuide(str(n.dir / "guide"), str(n.kubeconfig.absolute()))
+    old, new, reader = n.status()["version"], next(n.versions), UpgradeGuide(str(n.dir / "guide"), str(n.kubeconfig().absolute()))
     n.send(n.releases.make(new, drivers=False))
     position = len(n.console())
     reader.upgrade(new)
@@ -265,7 +265,7 @@ def registry(n: Node) -> None:
     settings.parent.mkdir(parents=True)
     settings.write_text(f'[[registry]]\nlocation = "127.0.0.1:{n.registry_port}"\ninsecure = true\n')
     (shell.dir / f"build/keelson-{version}.tar").symlink_to(n.releases.make_small(version))
-    shell.env.update(VERSION=version, REGISTRY=f"127.0.0.1:{n.registry_port}", KUBECONFIG=str(n.kubeconfig), HOME=str(n.dir))
+    shell.env.update(VERSION=version, REGISTRY=f"127.0.0.1:{n.registry_port}", KUBECONFIG=str(n.kubeconfig()), HOME=str(n.dir))
     server = subprocess.Popen([Path(cluster.IMAGES, "registry"), n.dir / "registry", str(n.registry_port)],
                               stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     try:
@@ -303,14 +303,14 @@ def hardware_watchdog(n: Node) -> None:
     boot_id = n.status()["bootID"]
     time.sleep(70)  # longer than either timeout
     same(n.status()["bootID"], boot_id)
-    until(lambda: n.kubectl("get", "pods", "--all-namespaces", "-o", "name"), lambda pods: "probe" not in pods)
+    until(lambda: n.k("get", "pods", "--all-namespaces", "-o", "name"), lambda pods: "probe" not in pods)
 
 
 def no_second_partition(n: Node) -> None:
     """a disk without KEELSON-BOOT is refused by name"""
     if n.status()["slots"][1].get("booted", False):
         upgrade(n)
-    n.power_off()
+    n.stop()
     run("sfdisk", "--part-label", n.disk.path, "3", "other")
     n.power_on()
     n.wait_ready()
@@ -323,7 +323,7 @@ def no_second_partition(n: Node) -> None:
 
 def clean_disk(n: Node) -> None:
     """fsck.fat finds no error in either slot"""
-    n.power_off()
+    n.stop()
     n.check_disk()
 
 
@@ -339,5 +339,5 @@ def main(name: str, chosen: list[Callable[[Node], None]], bios: bool = False) ->
         if not passed:
             print("".join(f"# {line}\n" for line in n.console().splitlines()[-2000:] if line[:1].strip() and "\x1b" not in line))
     finally:
-        n.close()
+        n.down()
     return int(not passed)

@@ -53,7 +53,7 @@ def a_driver_starts(g: Guest) -> None:
                   container={"securityContext": {"privileged": True}, "volumeMounts": [
                       {"name": f"v{i}", "mountPath": path, "mountPropagation": "Bidirectional" if "driver" in path else "None"} for i, path in enumerate(paths)]}))
     g.wait_ready("driver")
-    subprocess.run(g.node.kubectl_argv("exec", "-i", "driver", "--", "tar", "-xC", "/"), input=programs(), check=True, timeout=300)
+    subprocess.run(g.kubectl_argv("node1", "exec", "-i", "driver", "--", "tar", "-xC", "/"), input=programs(), check=True, timeout=300)
 
 
 def modules_load_with_their_signatures(g: Guest) -> None:
@@ -93,16 +93,16 @@ def an_outage_of_the_nfs_server_loses_nothing(g: Guest) -> None:
     g.apply(g.pod("new", volume=NFS))
     incidents.expect_kill("node")
     incidents.expect_kill("runtime")
-    g.node.kubectl("exec", "inspector", "--", "sh", "-c", mischief.FIND_ROLE + "kill -9 $(role node) $(role runtime)", check=False)
-    until(lambda: g.kubectl("get", "events", "--field-selector=involvedObject.name=new"), lambda said: "cannot connect to" in said)
-    g.kubectl("delete", "pod", "deleted", "--grace-period=1", "--wait=false")
+    g.k("exec", "inspector", "--", "sh", "-c", mischief.FIND_ROLE + "kill -9 $(role node) $(role runtime)", check=False)
+    until(lambda: g.k("get", "events", "--field-selector=involvedObject.name=new"), lambda said: "cannot connect to" in said)
+    g.k("delete", "pod", "deleted", "--grace-period=1", "--wait=false")
     g.apply(g.pod("other", "true", restartPolicy="Never"))
     g.wait_status("other", "Succeeded")
     SERVER.start()
     numbers = until(lambda: counted.read_text().split(), lambda numbers: len(numbers) > before + 5, 240)
     same(numbers, [str(i + 1) for i in range(len(numbers))])
     g.wait_ready("new")
-    until(lambda: g.kubectl("get", "pods"), lambda said: "deleted" not in said, 240)
+    until(lambda: g.k("get", "pods"), lambda said: "deleted" not in said, 240)
     g.delete("counter", "new", "other")
     same(g.host("grep io~nfs /proc/1/mounts; true"), "")
 
@@ -115,10 +115,10 @@ def the_power_button_with_a_dead_iscsi_target(g: Guest) -> None:
     for daemon in daemons:
         daemon.kill()
         g.inside("driver", "echo lost >/var/lib/driver/m/more")
-    g.node.press_power_button(seconds=100)  # the kernel would wait 120 s for the target
-    ext4.expect_clean(g.node.state_partition)
+    g.stop(seconds=100)  # the kernel would wait 120 s for the target
+    ext4.expect_clean(g.state_partition)
     same((SERVER.dir / "data/db").read_text(), "started\nstopped\n")
-    g.node.start()
+    g.start()
     until(lambda: (SERVER.dir / "data/db").read_text(), lambda text: text == "started\nstopped\nstarted\n", 240)
     same(cluster.retry(lambda: g.host(NAMES), 120), names)
 
@@ -130,13 +130,13 @@ def main() -> int:
     guest = Guest("test-storage")
     try:
         SERVER.start()
-        guest.boot()
+        guest.up()
         failed = steps.run([a_driver_starts, *chosen], guest)
         if failed:
-            guest.node.show_console()
+            guest.print_logs()
         return failed
     finally:
-        guest.node.down()
+        guest.down()
         SERVER.stop()
         for daemon in daemons:
             daemon.kill()

@@ -34,7 +34,7 @@ class UefiMachine(Pc):
 
     def switch_on(self, devices: str, bios: bool = False) -> None:
         """bios: on QEMU's default board, with its legacy BIOS in place of UEFI."""
-        self.unplug()
+        self.kill()
         code, machine = "OVMF_CODE_4M.fd", "q35"
         if self.supports_secure_boot:
             code, machine = "OVMF_CODE_4M.secboot.fd", "q35,smm=on -global driver=cfi.pflash01,property=secure,value=on"
@@ -55,7 +55,7 @@ class UefiMachine(Pc):
 
     def reset_firmware(self) -> None:
         """No boot entries and no keys."""
-        self.unplug()
+        self.kill()
         shutil.copy("/usr/share/OVMF/OVMF_VARS_4M.fd", self.dir / "vars.fd")
 
     def press(self, keys: str) -> None:
@@ -66,15 +66,15 @@ class UefiMachine(Pc):
         """Returns the output of its pod."""
         template = pod("web", f"{script}; exec sleep 9999", nodeName="", nodeSelector={"kubernetes.io/hostname": node},
                        container={"securityContext": {"privileged": True}})
-        self.load_busybox()
-        self.kubectl("create", "-f", "-", text=json.dumps({
+        self.load_images("busybox")
+        self.k("create", "-f", "-", input=json.dumps({
             "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"},
             "spec": {"selector": {"matchLabels": {"app": "web"}},
                      "template": {key: template[key] for key in ("metadata", "spec")}}}))
-        self.kubectl("rollout", "status", "deployment/web", "--timeout=280s")
+        self.k("rollout", "status", "deployment/web", "--timeout=280s")
 
         def output() -> str:
-            text = self.kubectl("logs", "deployment/web")
+            text = self.k("logs", "deployment/web")
             assert text, "the pod has written nothing"
             return text
         return str(cluster.retry(output))
@@ -88,4 +88,4 @@ class UefiMachine(Pc):
             print("".join(f"# {line}\n" for line in self.console().splitlines()[-100:]))
             return 1
         finally:
-            self.close()
+            self.down()

@@ -38,7 +38,7 @@ def main() -> int:
             gap = writers.longest_gap(s.api_writers, start, time.monotonic())
             s.say(f"{time.monotonic() - start:.0f} s; the longest time without an acknowledged API write was {gap:.1f} s")
         if not ok:
-            s.cluster.show_console()
+            s.cluster.print_logs()
     finally:
         s.close()
     return int(not ok)

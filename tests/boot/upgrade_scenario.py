@@ -108,7 +108,7 @@ class Scenario:
         """At whichever control plane node responds, so only for commands that can be repeated."""
         def attempt() -> str:
             try:
-                return str(self.cluster.kubectl("--request-timeout=20s", *words, input=input, timeout=120, node=self.controls[0]))
+                return str(self.cluster.kubectl(self.controls[0], "--request-timeout=20s", *words, input=input, timeout=120))
             except cluster.NOT_YET:
                 self.controls = self.controls[1:] + self.controls[:1]
                 raise
@@ -246,7 +246,7 @@ class Scenario:
         created = {w.response for writer in self.api_writers for w in list(writer.writes)}
         appended = list(self.ingress_writer.writes)
         for node in self.controls:
-            listed = cluster.retry(lambda: self.cluster.kubectl("get", "--raw", writers.CONFIG_MAPS, node=node, timeout=120), NODE_S)
+            listed = cluster.retry(lambda: self.cluster.kubectl(node, "get", "--raw", writers.CONFIG_MAPS, timeout=120), NODE_S)
             lost = created - {o["metadata"]["name"] for o in json.loads(listed)["items"]}
             expect(not lost, f"{node} has lost {len(lost)} of {len(created)} ConfigMaps, such as {sorted(lost)[:5]}")
         for pod in {w.response for w in appended}:

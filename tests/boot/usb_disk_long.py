@@ -26,14 +26,14 @@ class Machine(Pc):
     inner: Disk
 
     def inside(self, script: str) -> str:
-        return pods.inside(self.api, "inspector", script)
+        return pods.inside(self.api(), "inspector", script)
 
     def until(self, script: str) -> str:
         return str(cluster.retry(lambda: self.inside(script)))
 
     def is_the_same_cluster(self) -> None:
         assert self.until("cat /host/var/lib/kept") == "precious\n"
-        self.api.get("configmap", "kept")
+        self.api().get("configmap", "kept")
 
     def serves_nothing(self) -> None:
         assert not re.search(r"(control|front) +running", self.console()), self.console()
@@ -43,7 +43,7 @@ def boots_the_stick_and_not_its_inner_copy(m: Machine) -> None:
     m.disk = m.flash("stick", 2048)
     m.inner = m.disk.copy("inner")
     before = m.inner.path.stat().st_mtime_ns
-    m.start(f"{m.inner.drive('ide-hd,bus=ide.1,bootindex=2,serial=INNER-1')} -device qemu-xhci "
+    m.launch(f"{m.inner.drive('ide-hd,bus=ide.1,bootindex=2,serial=INNER-1')} -device qemu-xhci "
             f"{m.disk.drive('usb-storage,bootindex=1,serial=STICK-1')}", firmware=True, memory_mib=256)
     m.wait_ready()
     assert "KEELSON-BOOT" in pods.until(m.disk.partitions, lambda found: len(found) == 3)
@@ -51,13 +51,13 @@ def boots_the_stick_and_not_its_inner_copy(m: Machine) -> None:
 
 
 def a_machine_of_256_mb_runs_a_pod(m: Machine) -> None:
-    m.load_busybox()
+    m.load_images("busybox")
     inspector = pods.pod("inspector", nodeName=None, **pods.INSPECTOR)
     del inspector["spec"]["priorityClassName"]
     inspector["spec"]["containers"][0]["resources"] = {"requests": {"memory": "16Mi"}}
-    m.api.create(inspector)
-    m.api.create(pods.thing("ConfigMap", "kept"))
-    pods.wait_ready(m.api, "inspector")
+    m.api().create(inspector)
+    m.api().create(pods.thing("ConfigMap", "kept"))
+    pods.wait_ready(m.api(), "inspector")
     m.until("echo precious >/host/var/lib/kept")
 
 
@@ -80,16 +80,16 @@ def udev_record(m: Machine, link: str) -> set[str]:
 
 def plugged_devices_get_drivers_and_names(m: Machine) -> None:
     data, adapter = Disk(m.dir / "data.img"), "/dev/serial/by-id/usb-QEMU_QEMU_USB_SERIAL_FT1-if00-port0"
-    m.api.create(pods.pod("early", "test -c /v && echo device; sleep 1000", {"hostPath": {"path": adapter}}, nodeName="stick"))
-    pods.wait_event(m.api, "early", adapter)
+    m.api().create(pods.pod("early", "test -c /v && echo device; sleep 1000", {"hostPath": {"path": adapter}}, nodeName="stick"))
+    pods.wait_event(m.api(), "early", adapter)
     run("mke2fs", "-q", "-t", "ext4", "-L", "my data/1", data.path, "8M")
     for line in ("chardev-add null,id=line", "device_add usb-serial,id=adapter,chardev=line,serial=FT1,always-plugged=on",
                  "drive_add 0 id=data,file=data.img,format=raw,if=none", "device_add usb-storage,id=usb2,drive=data"):
         m.monitor(line)
     assert m.until(f"readlink /host{adapter}") == "../../ttyUSB0\n"
     m.until("stat -c %a:%g /host/dev/ttyUSB0 | grep -x 660:20")
-    pods.until(lambda: m.api.logs("early"), lambda log: log == "device\n", 200)
-    m.api.delete("pod", "early")
+    pods.until(lambda: m.api().logs("early"), lambda log: log == "device\n", 200)
+    m.api().delete("pod", "early")
     m.until(r"test -b '/host/dev/disk/by-label/my\x20data\x2f1'")
     stick, label, inner = m.inside("cd /host/dev/disk; readlink by-id/usb-QEMU_QEMU_HARDDISK_STICK-1-0:0-part2; readlink "
                                    "by-partlabel/KEELSON-STATE; readlink by-id/ata-QEMU_HARDDISK_INNER-1-part2").split()
@@ -126,7 +126,7 @@ def check_layout(disk: Disk, journal: str) -> None:
 
 def the_disk_has_the_layout_for_upgrades(m: Machine) -> None:
     m.until("test -e /host/state/trimmed && touch -d @$(($(date +%s) - 8 * 86400)) /host/state/trimmed")
-    m.power_off()
+    m.stop()
     check_layout(m.disk, "32M")
     run("mcopy", "-i", f"{m.disk.path}@@{m.disk.offset('KEELSON-BOOT')}", m.build / "keelson.efi", "::slot-b.efi")
 
@@ -138,7 +138,7 @@ def a_late_disk_is_waited_for(m: Machine) -> None:
     m.disk.write(m.disk.offset() + 1024, bytes(512))
     os.truncate(m.disk.path, 4096 * MIB)
     m.disk.write(STALE_AT, b"stale")
-    m.start(m.inner.drive("virtio-blk-pci") + f" -device virtio-scsi-pci {SERVER}", append=f"keelson.disk=PARTUUID={guid}")
+    m.launch(m.inner.drive("virtio-blk-pci") + f" -device virtio-scsi-pci {SERVER}", append=f"keelson.disk=PARTUUID={guid}")
     m.wait(r"waiting for the boot disk: .*vda \(another Keelson disk\)")
     m.serves_nothing()
     m.monitor(f"drive_add 0 id=late,file={m.disk.path},format=raw,if=none,discard=unmap")
@@ -174,14 +174,14 @@ def an_error_at_run_time_leads_to_a_restart_and_a_check(m: Machine) -> None:
 
 
 def an_enlarged_disk_keeps_its_second_boot_partition(m: Machine) -> None:
-    m.power_off()
+    m.stop()
     check_layout(m.disk, "64M")
     run("mcopy", "-i", f"{m.disk.path}@@{m.disk.offset('KEELSON-BOOT')}", "::slot-b.efi", m.dir / "slot-b.efi")
     run("cmp", m.dir / "slot-b.efi", m.build / "keelson.efi")
 
 
 def a_small_disk_is_told_the_minimum(m: Machine) -> None:
-    m.start(m.flash("small", 256).drive(VIRTIO))
+    m.launch(m.flash("small", 256).drive(VIRTIO))
     m.wait("/dev/vda is too small: it has 256 MiB, and the minimum is 512 MiB")
     m.serves_nothing()
 
@@ -197,4 +197,4 @@ if __name__ == "__main__":
     try:
         sys.exit(steps.run(STEPS, machine))
     finally:
-        machine.close()
+        machine.down()

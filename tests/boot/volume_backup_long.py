@@ -25,12 +25,12 @@ class Machine(Pc):
     def __init__(self) -> None:
         super().__init__(Path(cluster.BUILD, "test-volume-backup"))
         self.system = self.flash("node1", 2048, "storage: {data_disks: {spare: {disk: {serial: SPARE}}}}\n")
-        self.shop = Shop(self.api, str(self.build / "keelson"), str(self.kubeconfig))
+        self.shop = Shop(self.api(), str(self.build / "keelson"), str(self.kubeconfig()))
         self.spare = Disk(self.dir / "spare.img")
         self.files = self.newest_files = ""
 
     def power_on(self, spare: bool = True) -> None:
-        self.start(f"{self.system.drive('virtio-blk-pci')} {self.spare.drive('virtio-blk-pci,serial=SPARE') if spare else ''}")
+        self.launch(f"{self.system.drive('virtio-blk-pci')} {self.spare.drive('virtio-blk-pci,serial=SPARE') if spare else ''}")
 
     def boot(self, spare: bool = True) -> None:
         self.power_on(spare)
@@ -48,14 +48,14 @@ class Machine(Pc):
         before = progress()
         start()
         until(progress, lambda now: now > before + 4 * MIB, seconds=SECONDS, pause=0.002)
-        self.unplug()
+        self.kill()
 
     def list_files(self) -> str:
         return str(retry(lambda: self.shop.run("app", LIST), SECONDS))
 
 
 def succeeds(m: Machine, backup: str) -> None:
-    entry = data_disks.Node(m.api, SECONDS).until(lambda: m.shop.entry(backup, "data"), lambda c: c.get("phase") in ("Succeeded", "Failed"))
+    entry = data_disks.Node(m.api(), SECONDS).until(lambda: m.shop.entry(backup, "data"), lambda c: c.get("phase") in ("Succeeded", "Failed"))
     same((entry["phase"], entry.get("message")), ("Succeeded", None))
 
 
@@ -63,13 +63,13 @@ def a_volume_is_backed_up_to_a_data_disk(m: Machine) -> None:
     m.spare.path.touch()
     os.truncate(m.spare.path, 120 * MIB)
     m.boot()
-    m.load_busybox()
-    data_disks.Node(m.api, SECONDS).wait_disk("spare", "Ready")
+    m.load_images("busybox")
+    data_disks.Node(m.api(), SECONDS).wait_disk("spare", "Ready")
     m.shop.claim("data")
     m.shop.start("app", "data")
     m.shop.run("app", FILL)
     m.files = m.shop.run("app", LIST)
-    m.api.apply(thing("Backup", "disk", VERSION, spec={"schedule": NEVER, "encryptAtRest": True, "volumes": {"disk": "spare"}}))
+    m.api().apply(thing("Backup", "disk", VERSION, spec={"schedule": NEVER, "encryptAtRest": True, "volumes": {"disk": "spare"}}))
     m.shop.trigger("disk")
     succeeds(m, "disk")
 
@@ -104,25 +104,25 @@ def power_cuts_during_a_backup_harm_neither_the_volume_nor_earlier_backups(m: Ma
 
 def a_power_cut_during_a_restore_leaves_the_volume_whole(m: Machine) -> None:
     m.shop.stop("app")
-    m.api.delete("volumerestore", "data", namespace=NAMESPACE)
-    m.cut_power(m.written_bytes, lambda: m.api.apply(in_shop(thing("VolumeRestore", "data", VERSION, spec={"backupName": "disk"}))))
+    m.api().delete("volumerestore", "data", namespace=NAMESPACE)
+    m.cut_power(m.written_bytes, lambda: m.api().apply(in_shop(thing("VolumeRestore", "data", VERSION, spec={"backupName": "disk"}))))
     m.boot(spare=False)  # so that the restore cannot be repeated
     m.shop.restore_reaches("data", "Failed", "is not ready")
-    m.api.delete("volumerestore", "data", namespace=NAMESPACE)
+    m.api().delete("volumerestore", "data", namespace=NAMESPACE)
     m.shop.start("app", "data")
     files = m.list_files()
     assert files in (m.files, m.newest_files), files
     print("# the volume is", "unchanged" if files == m.files else "restored")
-    m.api.delete(BACKUPS, "disk")
+    m.api().delete(BACKUPS, "disk")
 
 
 def it_is_backed_up_to_a_bucket(m: Machine) -> None:
     (m.dir / "s3").mkdir()
     server = s3.Seaweed(str(m.dir / "s3"))
-    m.api.apply({**thing("Secret", "s3", stringData={"AWS_ACCESS_KEY_ID": s3.KEY_ID, "AWS_SECRET_ACCESS_KEY": s3.SECRET_KEY}),
+    m.api().apply({**thing("Secret", "s3", stringData={"AWS_ACCESS_KEY_ID": s3.KEY_ID, "AWS_SECRET_ACCESS_KEY": s3.SECRET_KEY}),
                  "metadata": {"name": "s3", "namespace": "kube-system"}})
     bucket = {"endpoint": f"http://{HOST}:{server.PORT}", "bucket": "backups", "secretName": "s3", "allowPlain": True}
-    m.api.apply(thing("Backup", "bucket", VERSION, spec={"plain": True, "s3": bucket, "volumes": {}}))
+    m.api().apply(thing("Backup", "bucket", VERSION, spec={"plain": True, "s3": bucket, "volumes": {}}))
     succeeds(m, "bucket")
     assert any(key.startswith(f"volumes/{m.shop.secret()['directory']}/snapshots/") for key in server.keys()), server.keys()
     server.process.kill()
@@ -140,7 +140,7 @@ def main() -> int:
         print("".join(f"# {line}\n" for line in m.console().splitlines()[-40:]))
         return 1
     finally:
-        m.close()
+        m.down()
 
 
 if __name__ == "__main__":

@@ -20,7 +20,7 @@ def query(pc: Pc, line: str) -> str:
 
 
 def is_armed_after(pc: Pc, name: str, command: str) -> bool:
-    pc.start(f"{pc.flash(name, 512).drive('virtio-blk-pci')} -device i6300esb,addr={SLOT:#x} -no-reboot -no-shutdown",
+    pc.launch(f"{pc.flash(name, 512).drive('virtio-blk-pci')} -device i6300esb,addr={SLOT:#x} -no-reboot -no-shutdown",
              append="loglevel=7")
     pc.wait("boot: devices after")
     pc.monitor(command)
@@ -43,4 +43,4 @@ if __name__ == "__main__":
     try:
         sys.exit(steps.run([it_is_armed_when_the_kernel_resets_the_machine, it_is_disarmed_for_a_power_off], guest))
     finally:
-        guest.close()
+        guest.down()

@@ -23,7 +23,7 @@ class Site(hosts.Hosts):
         super().__init__(3, control=3)
         self.shell = pages.Shell(self.dir)
 
-    def kubeconfig(self, name: str) -> str:
+    def kubeconfig(self, name: str = "node1") -> str:
         return self.shell.env["KUBECONFIG"]
 
     def flash(self, name: str, image: str) -> None:

@@ -8,9 +8,9 @@ import sys
 import pages
 
 sys.path.insert(0, str(pages.TOP / "tests" / "lib"))
+import beds  # noqa: E402
 import etcd  # noqa: E402
 import first_app  # noqa: E402
-import host_node  # noqa: E402
 import hosts  # noqa: E402
 from api_client import Api  # noqa: E402
 from default_hosts import DefaultHosts  # noqa: E402
@@ -38,7 +38,7 @@ def an_air_gapped_host_needs_no_default_route(site: Site) -> None:
     site.inside("node2", "ip", "route", "del", "default")
     site.run("node2")
     with site.logged_in("node2") as api:
-        host_node.wait_kubelets(api)
+        beds.wait_kubelets(api)
         first_app.make_image(site.shell.dir / "web.tar")
         site.shell.run("docs/install/air-gap.md", "Load images from archives")
         api.create(thing("Pod", "agent", spec=first_app.pod_spec(hostNetwork=True, dnsPolicy="ClusterFirstWithHostNet")))

@@ -1,5 +1,4 @@
-"""Appliances in QEMU, whose NICs are taps at the bridge of hosts.py. Of its verbs they have cut, heal, kill, start, log,
-api and kubectl."""
+"""Appliances in QEMU, whose NICs are taps at the bridge of hosts.py. They have the methods of Bed, and cut and heal."""
 
 import os
 import re
@@ -8,6 +7,7 @@ import subprocess
 import cluster
 import emulation
 import hosts
+from beds import FIRST
 
 BOOT_SECONDS = 150
 
@@ -54,11 +54,12 @@ class Appliances(hosts.Hosts):
     def keelson(self, *words: str) -> None:
         subprocess.run([self.binary, *words], check=True, stdout=subprocess.DEVNULL)
 
-    def start(self, name: str, wait: bool = True) -> None:
+    def start(self, name: str = FIRST, wait: bool = True) -> None:
         h = self.host(name)
         self.keelson("config", "put", "--image", f"{h.dir}/disk.img", h.config)
         card = f"mac=52:54:00:4b:00:0{name[-1]},host_mtu={self.nic_mtu(name)}"
         boot = f"""top=$1; . "$top/qemu/lib.sh"; load_arch node1; exec qemu-system-x86_64 $(guest_like tcg) -m {self.memory_mb} -serial stdio \
+            -qmp "unix:{h.dir}/qmp,server=on,wait=off" \
             -drive "file=$2,format=raw,if=virtio,cache=unsafe" -device virtio-rng-pci \
             -netdev tap,id=net0,ifname={h.link},script=no,downscript=no -device virtio-net-pci,netdev=net0,{card},romfile= \
             -kernel "{emulation.kernel()}" -initrd "{emulation.initramfs()}" -append "$(cat "$build/cmdline") $APPEND sysctl.kernel.printk=7" """
@@ -68,10 +69,14 @@ class Appliances(hosts.Hosts):
         if wait:
             self.wait_ready(name, BOOT_SECONDS)
 
-    def log(self, name: str, lines: int = 40) -> str:
+    def log(self, name: str = FIRST, lines: int = 40) -> str:
         """The kernel's log, whose lines can begin in the middle of the status screen."""
         return "".join(re.findall(r"\[ *\d+\.\d+\] .*\n", super().log(name, 100000))[-lines:])
 
-    def kill(self, name: str) -> None:
+    def stop(self, name: str = FIRST, seconds: int = BOOT_SECONDS) -> None:
+        cluster.press_power_button(f"{self.host(name).dir}/qmp")
+        self.host(name).process.wait(seconds)
+
+    def kill(self, name: str = FIRST) -> None:
         self.host(name).process.kill()
         self.host(name).process.wait()

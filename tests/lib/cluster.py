@@ -1,4 +1,4 @@
-"""A QEMU cluster under test: qemu/cluster, kubectl, and a registry on loopback that the guest sees."""
+"""The guests of qemu/cluster as a Bed (beds.py), and a registry on loopback that they see."""
 
 import json
 import os
@@ -9,7 +9,7 @@ import emulation
 import incidents
 import isolation
 import pod_exec
-from api_client import Api
+from beds import FIRST, Bed
 from pod_links import pod_link
 from waiting import DEADLINE, NOT_YET, retry  # noqa: F401  (tests call them)
 
@@ -54,7 +54,11 @@ def own_address():
         return s.getsockname()[0]
 
 
-class Cluster:
+def press_power_button(qmp):
+    subprocess.run([os.path.join(TOP, "qemu", "monitor"), qmp, "system_powerdown"], check=True, capture_output=True)
+
+
+class Cluster(Bed):
     def __init__(self, directory, memory=1024, disk="4G", nodes=1, control=1, options=()):
         """options: more words for `qemu/cluster up`."""
         isolation.leave_network()
@@ -66,8 +70,6 @@ class Cluster:
         self.disk = disk
         self.registry_process = None
         self.registry_port = None
-        self.booted = False
-        self.clients = {node: Api(os.path.join(directory, node, "kubeconfig")) for node in self.nodes}
         self.config = ""  # more text for keelson.yaml
         incidents.watch(os.path.join(directory, "*", "console.log"))
 
@@ -114,7 +116,6 @@ class Cluster:
     def up(self):
         self.start_registry()
         self.tool("up", "--memory", str(self.memory), "--timeout", "300", *self.options)
-        self.booted = True
 
     def down(self):
         try:
@@ -126,19 +127,21 @@ class Cluster:
                 self.registry_process.wait(DEADLINE)
                 self.registry_log.close()
 
-    def kill(self, node="node1"):
+    def kill(self, node=FIRST):
         self.tool("kill", node)
 
-    def start(self, node="node1", seconds=300, wait=True):
+    def start(self, node=FIRST, wait=True, seconds=300):
         self.tool("start", node, "--timeout", str(seconds), *([] if wait else ["--no-wait"]))
 
-    def press_power_button(self, node="node1", seconds=300):
-        """Returns when the machine is off."""
-        subprocess.run([os.path.join(TOP, "qemu", "monitor"), os.path.join(self.dir, node, "qmp"), "system_powerdown"], check=True, capture_output=True)
+    def stop(self, node=FIRST, seconds=300):
+        press_power_button(os.path.join(self.dir, node, "qmp"))
 
         def is_off():
-            assert not os.path.exists(os.path.join(self.dir, node, "pid")), f"{node} has not powered off"
+            assert not self.is_running(node), f"{node} has not powered off"
         retry(is_off, seconds)
+
+    def is_running(self, node=FIRST):
+        return os.path.exists(os.path.join(self.dir, node, "pid"))
 
     def status(self):
         """State by node, and the pairs that are cut as "A>B"."""
@@ -149,12 +152,12 @@ class Cluster:
 
     # ---- the disk of a node that is off ----
     @property
-    def image(self):
+    def disk_image(self):
         return os.path.join(self.dir, "node1", "disk.img")
 
     def partition(self, number):
         """First byte and size of a partition."""
-        out = subprocess.run(["sfdisk", "--json", self.image], capture_output=True, text=True, check=True,
+        out = subprocess.run(["sfdisk", "--json", self.disk_image], capture_output=True, text=True, check=True,
                              env=dict(os.environ, PATH=os.environ["PATH"] + ":/usr/sbin:/sbin")).stdout
         table = json.loads(out)["partitiontable"]
         found = table["partitions"][number - 1]
@@ -163,13 +166,13 @@ class Cluster:
     @property
     def state_partition(self):
         """As e2fsprogs name it."""
-        return f"{self.image}?offset={self.partition(2)[0]}"
+        return f"{self.disk_image}?offset={self.partition(2)[0]}"
 
     def debugfs(self, *commands):
         """What debugfs says about the state partition."""
-        path = self.image + ".state"
+        path = self.disk_image + ".state"
         start, size = self.partition(2)
-        with open(self.image, "rb") as disk, open(path, "wb") as part:
+        with open(self.disk_image, "rb") as disk, open(path, "wb") as part:
             disk.seek(start)
             left = size
             while left:
@@ -188,9 +191,8 @@ class Cluster:
         os.unlink(path)
         return out
 
-    def console(self):
-        with open(os.path.join(self.dir, "node1", "console.log"), errors="replace") as f:
-            return f.read()
+    def log_path(self, node=FIRST):
+        return os.path.join(self.dir, node, "console.log")
 
     def env(self):
         with open(os.path.join(self.dir, "env")) as f:
@@ -207,21 +209,9 @@ class Cluster:
                 return int(host)
         raise RuntimeError(f"no forwarded port for {guest}")
 
-    def api(self, node="node1"):
-        return self.clients[node]
-
-    # ---- kubectl ----
-    def kubectl_argv(self, *words, node=None):
-        """At the API of a node, by default node1: a leader change does not break its connections."""
-        tool = os.path.join(BUILD, "tools", "kubectl")
-        return [tool if os.path.exists(tool) else "kubectl", "--kubeconfig", os.path.join(self.dir, node or "node1", "kubeconfig"), *words]
-
-    def kubectl(self, *words, input=None, timeout=DEADLINE, check=True, node=None):
-        stdin = {"input": input} if input is not None else {"stdin": subprocess.DEVNULL}
-        r = subprocess.run(self.kubectl_argv(*words, node=node), capture_output=True, text=True, timeout=timeout, **stdin)
-        if r.returncode and check:
-            raise RuntimeError(f"kubectl {' '.join(words)}: {r.stdout[-800:]}{r.stderr[-800:]}")
-        return r.stdout if check else r.stdout + r.stderr
+    def kubeconfig(self, node=FIRST) -> str:
+        """For the API at that node: a leader change does not break its connections."""
+        return os.path.join(self.dir, node, "kubeconfig")
 
     # ---- looking inside ----
     INSPECTOR = """
@@ -246,7 +236,7 @@ spec:
         self.api(node).text(f"/api/v1/namespaces/default/pods/{name}?fieldManager=test&fieldValidation=Strict", "PATCH", yaml,
                             Content_Type="application/apply-patch+yaml")
 
-    def inside(self, script, pod="inspector", node="node1"):
+    def shell(self, script, pod="inspector", node="node1"):
         return pod_exec.run(self.api(node), pod, "sh", "-c", script)
 
     def inspect(self, image, node="node1"):
@@ -259,13 +249,5 @@ spec:
         look = ("cat /proc/1/mountinfo; cat /proc/[0-9]*/cgroup 2>/dev/null; "
                 "find /host/sys/fs/cgroup/kubepods -type d; ls -d /host/var/*/pods/* /host/state/*/pods/* 2>/dev/null; "
                 "ls /sys/class/net")
-        lines = self.inside(look).splitlines()
+        lines = self.shell(look).splitlines()
         return [line for line in lines if any(uid in line or line == pod_link(uid) for uid in uids)]
-
-    def show_console(self):
-        for node in self.nodes:
-            path = os.path.join(self.dir, node, "console.log")
-            if os.path.exists(path):
-                with open(path, errors="replace") as f:
-                    lines = [line for line in f.read().splitlines() if line.strip()]
-                    print(f"# {node}\n" + "".join(f"# {line}\n" for line in lines[-80:]))

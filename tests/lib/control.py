@@ -1,4 +1,4 @@
-"""The control plane alone on the host, as tests drive it, and the loop over a test's steps."""
+"""The control plane alone on the host, as a Bed (beds.py)."""
 
 import base64
 import contextlib
@@ -14,9 +14,10 @@ import subprocess
 import sys
 import tempfile
 
+import beds
 import cluster
 from api_client import Api
-from steps import attempt
+from beds import FIRST, Bed
 from waiting import DEADLINE, GiveUp, retry
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
@@ -58,8 +59,18 @@ def become_nobody():
     return prefix
 
 
-class Control:
+class OnlyApi(Api):
+    """The client of a bed with one node, for which `bed.api` is short for `bed.api()`."""
+
+    def __call__(self, node=FIRST):
+        if node != FIRST:
+            raise KeyError(f"no node {node}; there is only {FIRST}")
+        return self
+
+
+class Control(Bed):
     listen_ip = "127.0.0.1"
+    kubectl_seconds = DEADLINE + 10
 
     def __init__(self, *options):
         # As nobody in particular, where we may choose: the control plane needs no rights.
@@ -67,7 +78,8 @@ class Control:
         self.options = options
         self.data = tempfile.mkdtemp(prefix="keelson-control-")
         self.port = cluster.free_port()
-        self.log = open(os.path.join(self.data, "log"), "w")
+        self.kubectl_cache = os.path.join(self.data, "cache")
+        self.log_file = open(self.log_path(), "w")
         self.process = None
         self.binary = os.path.join(self.data, "keelson")
         link_binary(self.binary)
@@ -77,13 +89,22 @@ class Control:
     @functools.cached_property
     def api(self):
         """The administrator's client."""
-        return Api(os.path.join(self.data, "admin.kubeconfig"), f"127.0.0.1:{self.port}")
+        return OnlyApi(self.kubeconfig(), f"127.0.0.1:{self.port}")
+
+    def kubeconfig(self, node=FIRST) -> str:
+        return os.path.join(self.data, "admin.kubeconfig")
+
+    def log_path(self, node=FIRST):
+        return os.path.join(self.data, "log")
+
+    def is_running(self, node=FIRST):
+        return self.process is not None and self.process.poll() is None
 
     def launch(self):
         """Starts it without waiting."""
         self.process = subprocess.Popen(
             [*self.become, self.binary, "run", "--data", self.data, "--role", "control", "--listen", f"{self.listen_ip}:{self.port}", *self.options],
-            stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log)
+            stdin=subprocess.DEVNULL, stdout=self.log_file, stderr=self.log_file)
 
     def wait_serving(self, seconds=DEADLINE):
         """Until it is ready, and admits pods to the default namespace."""
@@ -94,24 +115,29 @@ class Control:
             self.api.text("/api/v1/namespaces/default/serviceaccounts/default")
         retry(check, seconds)
 
-    def start(self, seconds=DEADLINE):
-        self.launch()
-        self.wait_serving(seconds)
+    def up(self):
+        self.start()
 
-    def stop(self, how=signal.SIGTERM):
+    def start(self, node=FIRST, wait=True):
+        self.launch()
+        if wait:
+            self.wait_serving()
+
+    def stop(self, node=FIRST, how=signal.SIGTERM):
+        self.require_node(node)
         if self.process:
             self.api.close()
             self.process.send_signal(how)
             self.process.wait(DEADLINE)
             self.process = None
 
-    def kill_all(self):
+    def kill(self, node=FIRST):
         """SIGKILL to the supervisor and its roles: a power cut, except for the page cache."""
         roles = [os.pidfd_open(pid) for pid in self.roles().values()]
         self.process.send_signal(signal.SIGSTOP)
         for role in roles:  # or they would see the others end, and stop in order
             signal.pidfd_send_signal(role, signal.SIGSTOP)
-        Control.stop(self, signal.SIGKILL)
+        Control.stop(self, node, signal.SIGKILL)
         for role in roles:
             with contextlib.suppress(ProcessLookupError):
                 signal.pidfd_send_signal(role, signal.SIGKILL)
@@ -119,29 +145,16 @@ class Control:
             select.select([role], [], [], DEADLINE)  # until its ports and locks are free
             os.close(role)
 
-    def discard(self):
-        """Stops it and removes its directory."""
+    def down(self):
         self.stop()
-        self.log.close()
+        self.log_file.close()
         shutil.rmtree(self.data, ignore_errors=True)
 
-    def kubectl_environment(self):
-        """kubectl caches discovery by address, which another test's server may have had. The user's language and
-        preferences would change its output."""
-        inherited = {name: value for name, value in os.environ.items() if not name.startswith("KUBECTL_")}
-        return dict(inherited, LC_ALL="C", KUBERC="off", KUBECACHEDIR=os.path.join(self.data, "cache"))
-
-    def k(self, *words, input=None, check=True, timeout=DEADLINE + 10):
-        argv = ["kubectl", "--kubeconfig", os.path.join(self.data, "admin.kubeconfig"), *words]
-        stdin = {"input": input} if input is not None else {"stdin": subprocess.DEVNULL}
-        r = subprocess.run(argv, capture_output=True, text=True, timeout=timeout, env=self.kubectl_environment(), **stdin)
-        if check and r.returncode:
-            raise RuntimeError(f"{' '.join(words)}: {r.stdout}{r.stderr}")
-        return r.stdout if check else r.stdout + r.stderr
+    discard = down  # for scripts outside this tree
 
     def certificates(self):
         """The administrator's credentials as files: certificate, key, CA."""
-        return certificates(os.path.join(self.data, "admin.kubeconfig"), self.data)
+        return certificates(self.kubeconfig(), self.data)
 
     def tls(self):
         """An SSL context that is the administrator."""
@@ -183,19 +196,5 @@ def expect(truth, what):
 
 
 def run(c, steps):
-    """Runs (name, function of c) in turn, says `ok` or `not ok` for each, takes c down and exits."""
-    failed = 0
-    try:
-        for name, fn in steps:
-            if not attempt(name, fn, c):
-                failed += 1
-                if not c.process:
-                    break
-    finally:
-        c.stop()
-        c.log.close()
-        if failed:
-            with open(os.path.join(c.data, "log"), errors="replace") as f:
-                print("".join("# " + line for line in f.readlines()[-40:]))
-        shutil.rmtree(c.data, ignore_errors=True)
-    sys.exit(1 if failed else 0)
+    """As beds.run, and exits."""
+    sys.exit(beds.run(c, steps))

@@ -9,14 +9,14 @@ import shutil
 import subprocess
 import sys
 
+import beds
 import cluster
 import control
 import host_files
-from api_client import Api
-from waiting import DEADLINE, retry, until
+from beds import FIRST
+from waiting import retry, until
 
 LINK = "10.91.0.2"
-IMAGES = ("busybox", "web-v1")
 # Nodes have mount points in these. A reset removes them, and rmdir detaches a mount in every namespace.
 OWN_DIRECTORIES = 'for d in /var/lib/kubelet /var/log /run/netns; do mkdir -p $d; mount -t tmpfs -o mode=755 test $d; done; exec "$@"'
 
@@ -60,22 +60,9 @@ def remove_data(directory):
     shutil.rmtree(directory, ignore_errors=True)
 
 
-def wait_kubelets(api):
-    """Until pods can be created, and the API reaches the kubelet of each Node."""
-    until(lambda: api.get("serviceaccount", "default"))
-    for node in until(lambda: api.list("nodes")):
-        retry(lambda: api.text(f"/api/v1/nodes/{node['metadata']['name']}/proxy/healthz"))
-
-
 def load_images(binary, kubeconfig, directory):
-    wait_kubelets(Api(kubeconfig))
-    images = os.path.join(cluster.BUILD, "test-images")
-    subprocess.run([os.path.join(cluster.TOP, "tests", "lib", "images", "make"), images], check=True,
-                   stdout=subprocess.DEVNULL, stdin=subprocess.DEVNULL, timeout=120)
-    for name in IMAGES:
-        archive = os.path.join(directory, name + ".tar")
-        subprocess.run(["tar", "-C", os.path.join(images, name), "-cf", archive, "."], check=True)
-        subprocess.run([binary, "image", "load", "--kubeconfig", kubeconfig, archive], check=True, stdout=subprocess.DEVNULL, timeout=DEADLINE)
+    """For scripts outside this tree."""
+    beds.load_images(binary, kubeconfig)
 
 
 class HostNode(control.Control):
@@ -91,16 +78,18 @@ class HostNode(control.Control):
         self.waits_for = []  # nodes; none: all that there are
         os.environ["KUBECACHEDIR"] = os.path.join(self.data, "cache")  # another test's API may be remembered
 
-    def start(self, seconds=DEADLINE):
+    def start(self, node=FIRST, wait=True):
         make_link()
         self.process = subprocess.Popen(
             [*self.become, self.binary, "run", "--data", os.path.join(self.data, "node"), *self.options],
-            stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log)
-        link = os.path.join(self.data, "admin.kubeconfig")
+            stdin=subprocess.DEVNULL, stdout=self.log_file, stderr=self.log_file)
+        link = self.kubeconfig()
         if not os.path.islink(link):
             os.symlink("node/admin.kubeconfig", link)
-        for name in self.waits_for or [node["metadata"]["name"] for node in until(lambda: self.api.list("nodes"), seconds=seconds)]:
-            self.api.wait_condition("node", name, seconds=seconds)
+        if not wait:
+            return
+        for name in self.waits_for or [item["metadata"]["name"] for item in until(lambda: self.api.list("nodes"))]:
+            self.api.wait_condition("node", name)
             retry(lambda: self.api.text(f"/api/v1/nodes/{name}/proxy/healthz"))  # after a restart, the condition is the old one
 
     def restart_as_shipped(self):
@@ -109,6 +98,3 @@ class HostNode(control.Control):
         os.unlink(self.binary)
         shutil.copy(os.path.join(cluster.BUILD, "keelson"), self.binary)
         HostNode.start(self)
-
-    def load_images(self):
-        load_images(self.binary, os.path.join(self.data, "admin.kubeconfig"), self.data)

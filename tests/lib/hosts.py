@@ -1,5 +1,5 @@
 """N nodes on one machine: each `keelson run` in its own network, mount, process, name and cgroup
-namespace, all on one bridge, with the verbs of qemu/cluster. Needs root.
+namespace, all on one bridge. A Bed (beds.py) with the other verbs of qemu/cluster. Needs root.
 
     import hosts
     hosts.enter_namespace()                     # first of all: the test itself lives where the bridge is
@@ -29,10 +29,10 @@ import subprocess
 import tempfile
 
 import host_files
-from api_client import Api
+from beds import FIRST, Bed, run  # noqa: F401  (tests call run)
 from control import KEELSON, link_binary  # noqa: F401  (tests use KEELSON)
 from host_node import enter_namespace  # noqa: F401  (tests call it)
-from steps import Skip, attempt
+from steps import Skip
 from waiting import DEADLINE, NOT_YET, GiveUp, retry
 
 OUTSIDE = "outside"
@@ -103,7 +103,7 @@ class Host:
         return self.process is not None and self.process.poll() is None
 
 
-class Hosts:
+class Hosts(Bed):
     enter = ENTER
     unshare = ["unshare", "--net"]  # what a node keeps while it is off
 
@@ -118,10 +118,10 @@ class Hosts:
         os.environ["KUBECACHEDIR"] = os.path.join(self.dir, "cache")  # another test's API may be remembered
         self.binary = os.path.join(self.dir, "keelson")
         link_binary(self.binary)
-        self._clients = {}
         self.config = config
         self.hosts = {h.name: h for h in (Host(i + 1, self.dir) for i in range(count))}
-        self.controls = list(self.hosts)[:control]
+        self.nodes = list(self.hosts)
+        self.controls = self.nodes[:control]
         self.joined = control is not None
         self.token = f"{os.urandom(3).hex()}.{os.urandom(8).hex()}"
         peers = ["--peer-listen", f"0.0.0.0:{PEER_PORT}"] if self.joined else []
@@ -190,8 +190,7 @@ class Hosts:
 
     # ---- the nodes ----
     def host(self, name):
-        if name not in self.hosts:
-            raise KeyError(f"no node {name}; there are: {' '.join(self.hosts)}")
+        self.require_node(name)
         return self.hosts[name]
 
     def install(self, binary):
@@ -246,7 +245,7 @@ class Hosts:
                            "auth-extra-groups": "system:bootstrappers:kubeadm:default-node-token,"
                                                 "system:bootstrappers:keelson:control-plane"}})
 
-    def start(self, name, wait=True):
+    def start(self, name=FIRST, wait=True):
         """Boots a node that is off, from its disk."""
         h = self.host(name)
         if h.running:
@@ -282,12 +281,12 @@ class Hosts:
                 return name
         raise RuntimeError("no control plane is running")
 
-    def stop(self, name, seconds=DEADLINE):
+    def stop(self, name=FIRST, seconds=DEADLINE):
         """In good order, by SIGTERM."""
         os.kill(self.first_process(name), signal.SIGTERM)
         self.host(name).process.wait(seconds)
 
-    def kill(self, name):
+    def kill(self, name=FIRST):
         """Every process at once, containers too, paused or not: what is left is what was written."""
         h = self.host(name)
         if not h.running:
@@ -388,9 +387,11 @@ class Hosts:
                 found[role] = pid
         return found
 
-    def log(self, name, lines=40):
-        with open(self.host(name).log, errors="replace") as f:
-            return "".join(f.readlines()[-lines:])
+    def is_running(self, name=FIRST):
+        return self.host(name).running
+
+    def log_path(self, name=FIRST):
+        return self.host(name).log
 
     def inside(self, name, *argv, timeout=DEADLINE, check=True, **options):
         """A program of this machine, in the network of that node."""
@@ -398,39 +399,13 @@ class Hosts:
                               text=True, timeout=timeout, check=check, stdin=subprocess.DEVNULL, **options)
 
     # ---- the API ----
-    def kubeconfig(self, name):
+    def kubeconfig(self, name=FIRST) -> str:
         """Its administrator's; a worker has none of its own and a control plane's is taken."""
         paths = [os.path.join(self.host(n).data, "admin.kubeconfig") for n in (name, *self.controls)]
         return next((p for p in paths if os.path.exists(p)), paths[0])
 
-    def api(self, name="node1") -> Api:
-        """A client for the address and the kubeconfig that the node has now."""
-        key = self.kubeconfig(name), self.host(name).api
-        return self._clients.setdefault(key, Api(*key))
+    def api_address(self, name=FIRST):
+        return self.host(name).api
 
-    def kubectl(self, name, *words, input=None, timeout=DEADLINE, check=True):
-        argv = ["kubectl", "--kubeconfig", self.kubeconfig(name), "--server", f"https://{self.host(name).api}",
-                f"--request-timeout={timeout}s", *words]
-        stdin = {"input": input} if input is not None else {"stdin": subprocess.DEVNULL}
-        r = subprocess.run(argv, capture_output=True, text=True, timeout=timeout + 5, **stdin)
-        if check and r.returncode:
-            raise RuntimeError(f"{name}: {' '.join(words)}: {r.stdout}{r.stderr}")
-        return r.stdout if check else r.stdout + r.stderr
-
-
-def run(h, steps):
-    """Runs (name, function of h) in turn and says `ok` or `not ok` for each, then takes h down. Exit status."""
-    failed = 0
-    try:
-        for name, fn in steps:
-            if not attempt(name, fn, h):
-                failed += 1
-                if not any(x.running for x in h.hosts.values()):
-                    break
-        if failed:
-            for name in h.hosts:
-                if os.path.exists(h.host(name).log):
-                    print(f"# {name}\n" + "".join(f"# {line}\n" for line in h.log(name).splitlines()))
-    finally:
-        h.down()
-    return 1 if failed else 0
+    def kubectl(self, name, *words, timeout=DEADLINE, **options):
+        return super().kubectl(name, f"--request-timeout={timeout}s", *words, timeout=timeout + 5, **options)

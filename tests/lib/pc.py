@@ -12,7 +12,7 @@ import cluster
 import emulation
 import incidents
 import isolation
-from api_client import Api
+from beds import FIRST, Bed
 from waiting import GiveUp, retry
 
 os.environ["PATH"] += ":/usr/sbin:/sbin"
@@ -60,25 +60,29 @@ class Disk:
         return Disk(self.path.with_stem(name))
 
 
-class Pc:
-    """Its files are in `directory`, which it empties first and removes in close()."""
+class Pc(Bed):
+    """Its files are in `directory`, which it empties first and removes in down().
+    up() boots a virtio disk. For other devices, call flash() and launch() instead."""
 
     flashed_image = Path("keelson.img")  # what flash() writes; relative to the build
+    kubectl_seconds = 300
 
     def __init__(self, directory: Path, build: Path = Path(cluster.BUILD)) -> None:
         isolation.leave_network()
         self.dir, self.build = directory.absolute(), build.absolute()
         self.port = cluster.free_port()
         self.process: subprocess.Popen[bytes] | None = None
-        self._clients: dict[Path, Api] = {}
+        self.binary, self.kubectl_cache = str(self.build / "keelson"), self.dir / "cache"
+        self.credentials = self.dir / "admin.kubeconfig"  # what kubeconfig() returns
+        self._argv: list[str] = []
         shutil.rmtree(self.dir, ignore_errors=True)
         self.dir.mkdir(parents=True)
         incidents.watch(str(self.dir / "console.log"))
 
     def flash(self, name: str, size_mib: int | None = 4096, config: str = "") -> Disk:
-        """The README's steps. kubectl() then has this node's credentials."""
+        """The README's steps. kubeconfig() then has this node's credentials."""
         disk, keelson = Disk(self.dir / f"{name}.img"), self.build / "keelson"
-        self.kubeconfig = self.dir / name / "admin.kubeconfig"
+        self.credentials = self.dir / name / "admin.kubeconfig"
         run("cp", "--sparse=always", self.build / self.flashed_image, disk.path)
         run(keelson, "config", "new", "--name", name, "--endpoint", f"127.0.0.1:{self.port}", "--out", self.dir / name)
         with (self.dir / name / "keelson.yaml").open("a") as f:
@@ -88,10 +92,14 @@ class Pc:
             os.truncate(disk.path, size_mib * MIB)
         return disk
 
-    def start(self, devices: str, firmware: bool = False, memory_mib: int = 512, append: str = "",
-              nic: str = "virtio-net-pci", bios: bool = False, initramfs: Path | None = None) -> None:
-        """With UEFI firmware, with a legacy BIOS, or else from the kernel."""
-        self.unplug()
+    def up(self) -> None:
+        self.launch(self.flash(FIRST).drive("virtio-blk-pci"))
+        self.wait_ready()
+
+    def launch(self, devices: str, firmware: bool = False, memory_mib: int = 512, append: str = "",
+               nic: str = "virtio-net-pci", bios: bool = False, initramfs: Path | None = None) -> None:
+        """With UEFI firmware, with a legacy BIOS, or else from the kernel. It does not wait."""
+        self.kill()
         accel = os.environ.get("ACCEL", "tcg")
         argv = (f"qemu-system-x86_64 -accel {accel} -cpu {os.environ['TCG_CPU']} -M q35 -smp {os.environ['SMP']} "
                 f"-m {memory_mib} -nodefaults -display none -qmp unix:qmp,server=on,wait=off -serial file:console.log -device virtio-rng-pci "
@@ -108,17 +116,32 @@ class Pc:
         elif not bios:
             argv += ["-kernel", str(emulation.kernel(self.build)), "-initrd", str(initramfs or emulation.initramfs(self.build)),
                      "-append", f"{(self.build / 'cmdline').read_text()} {tuning} {append}"]
-        (self.dir / "console.log").unlink(missing_ok=True)
-        self.process = subprocess.Popen(argv, cwd=self.dir, stdin=subprocess.DEVNULL)
+        self._argv = argv
+        self.start(wait=False)
 
-    def console(self) -> str:
-        path = self.dir / "console.log"
-        return path.read_text(errors="replace") if path.exists() else ""
+    def start(self, node: str = FIRST, wait: bool = True) -> None:
+        """With the devices of the last launch(), and an empty console."""
+        self.require_node(node)
+        assert self._argv and not self.is_running(), "it runs, or launch() has not started it before"
+        incidents.poll()
+        self.log_path().unlink(missing_ok=True)
+        self.process = subprocess.Popen(self._argv, cwd=self.dir, stdin=subprocess.DEVNULL)
+        if wait:
+            self.wait_ready()
+
+    def is_running(self, node: str = FIRST) -> bool:
+        return self.process is not None and self.process.poll() is None
+
+    def log_path(self, node: str = FIRST) -> Path:
+        return self.dir / "console.log"
+
+    def kubeconfig(self, node: str = FIRST) -> Path:
+        return self.credentials
 
     def wait(self, pattern: str, seconds: int = 300, after: int = 0) -> re.Match[str]:
         """For the console to show this, from a position on."""
         def shown() -> re.Match[str]:
-            running = self.process and self.process.poll() is None
+            running = self.is_running()
             console = self.console()
             if found := re.search(pattern, console[after:]):
                 return found
@@ -133,30 +156,18 @@ class Pc:
         if "Error" in said:
             raise RuntimeError(f"{line}: {said}")
 
-    @property
-    def api(self) -> Api:
-        return self._clients.setdefault(self.kubeconfig, Api(self.kubeconfig))
-
-    def kubectl(self, *words: str, text: str = "") -> str:
-        return run("kubectl", "--kubeconfig", self.kubeconfig, "--cache-dir", self.dir / "cache", *words, input=text)
-
-    def load_busybox(self) -> None:
-        run(Path(cluster.IMAGES, "make"), Path(cluster.BUILD, "test-images"))
-        run("tar", "-C", Path(cluster.BUILD, "test-images/busybox"), "-cf", self.dir / "busybox.tar", ".")
-        run(self.build / "keelson", "image", "load", "--kubeconfig", self.kubeconfig, self.dir / "busybox.tar")
-
-    def power_off(self) -> None:
+    def stop(self, node: str = FIRST) -> None:
         assert self.process
         self.monitor("system_powerdown")
         self.process.wait(180)
 
-    def unplug(self) -> None:
+    def kill(self, node: str = FIRST) -> None:
         if self.process:
             self.process.kill()
             self.process.wait()
         self.process = None
         incidents.poll()
 
-    def close(self) -> None:
-        self.unplug()
+    def down(self) -> None:
+        self.kill()
         shutil.rmtree(self.dir)

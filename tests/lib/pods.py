@@ -1,17 +1,17 @@
-"""Pods of busybox on nodes of hosts.py or host_node.py, for tests of the kubelet."""
+"""Pods of busybox on the nodes of any bed, for tests of the kubelet."""
 
 import json
 from typing import Any
 
-import host_node
 import hosts
 import pod_exec
 from api_client import ALL_NAMESPACES, Api
-from control import Control, expect
+from beds import Bed
+from control import expect
 from waiting import until
 
 Object = dict[str, Any]
-Cluster = hosts.Hosts | Control | Api
+Cluster = Bed | Api
 # For a container: PID 1 ignores SIGTERM unless it has a handler, and even a grace period of 0 leaves it two seconds.
 STOP_AT_ONCE: Object = {"lifecycle": {"stopSignal": "SIGKILL"}}
 # For pod(): it sees the node's processes and links, and its files below /host.
@@ -22,7 +22,7 @@ INSPECTOR: Object = {
 
 
 def client(h: Cluster) -> Api:
-    return h if isinstance(h, Api) else h.api() if isinstance(h, hosts.Hosts) else h.api
+    return h if isinstance(h, Api) else h.api()
 
 
 def boot(h: hosts.Hosts) -> None:
@@ -30,7 +30,7 @@ def boot(h: hosts.Hosts) -> None:
     for name in h.hosts if h.joined else ["node1"]:
         if "--role" not in h.host(name).options:
             h.api().wait_condition("node", name)
-    host_node.load_images(h.binary, h.kubeconfig("node1"), h.dir)
+    h.load_images()
 
 
 def kubectl(h: hosts.Hosts, *words: str, **options: Any) -> str:

@@ -6,7 +6,7 @@ import re
 import sys
 from typing import Any, Callable
 
-import host_node
+import beds
 import hosts
 import incidents
 from pods import apply, get, inside, pod, thing, until, wait_ready
@@ -41,7 +41,7 @@ class Site(hosts.Hosts):
         if images:
             for name in ("node1", *names):
                 self.api().wait_condition("node", name)
-            host_node.load_images(self.binary, self.current_kubeconfig(), self.dir)
+            beds.load_images(self.binary, self.current_kubeconfig())
 
     def current_kubeconfig(self) -> str:
         path = os.path.join(self.dir, "kubeconfig")

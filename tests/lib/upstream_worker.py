@@ -8,8 +8,8 @@ import os
 import pathlib
 import subprocess
 
+import beds
 import cluster
-import host_node
 import hosts
 from steps import Skip
 from waiting import DEADLINE, until
@@ -83,7 +83,7 @@ class Worker:
         (self.dir / "containerd.toml").write_text(CONTAINERD + containerd_settings)
         self.start("containerd --config containerd.toml")
         until(lambda: self.run("ctr version"))
-        for name in host_node.IMAGES:
+        for name in beds.DEFAULT_IMAGES:
             self.load(name)
 
     def load(self, image: str) -> None:

@@ -84,8 +84,8 @@ def main(testbed: type[Testbed], default: list[str] = MODULES) -> int:
                 tidy(h)
             for name, step in m.STEPS:
                 good &= passes(h, name, step)
-        for node in () if good else h.hosts:
-            print(f"# {node}\n" + "".join(f"# {line}\n" for line in h.log(node).splitlines()))
+        if not good:
+            h.print_logs()
     finally:
         h.down()
     return 0 if good else 1

@@ -10,7 +10,7 @@ import json
 import subprocess
 from typing import Any, Callable
 
-import host_node
+import beds
 import hosts
 import incidents
 from pods import inside, stop_settings
@@ -89,7 +89,7 @@ class Testbed(hosts.Hosts):
         super().write_config(name, text + "".join(f"{k}: {json.dumps(v)}\n" for k, v in self.settings[name].items()))
 
     def load(self, archive: str) -> None:
-        host_node.wait_kubelets(self.api())
+        beds.wait_kubelets(self.api())
         subprocess.run([self.binary, "image", "load", "--kubeconfig", self.kubeconfig("node1"), archive],
                        check=True, stdout=subprocess.DEVNULL)
 
@@ -100,9 +100,6 @@ class Testbed(hosts.Hosts):
     def kill_role(self, node: str, role: str) -> None:
         table = subprocess.run(["ps", "-o", "pid,ppid,args", *map(str, self.processes(node))], capture_output=True, text=True).stdout
         incidents.kill(process_of(role, table))
-
-    def k(self, *words: str) -> str:
-        return str(self.kubectl("node1", *words))
 
     def apply(self, *objects: Object) -> None:
         self.api().apply(*objects)

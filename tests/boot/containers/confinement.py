@@ -41,7 +41,7 @@ def image(g: Guest, name: str, files: dict[str, bytes | str], user: str = "") ->
         archive.write(tar({"layer.tar": layer, "config.json": json.dumps(config).encode(), "manifest.json": json.dumps(
             [{"Config": "config.json", "RepoTags": [f"{name}:1"], "Layers": ["layer.tar"]}]).encode()}))
         archive.flush()
-        subprocess.run([f"{cluster.BUILD}/keelson", "image", "load", "--kubeconfig", g.node.kubectl_argv()[2], archive.name],
+        subprocess.run([f"{cluster.BUILD}/keelson", "image", "load", "--kubeconfig", g.kubeconfig(), archive.name],
                        check=True, stdout=subprocess.DEVNULL, timeout=120)
     return f"{name}:1"
 
@@ -54,7 +54,7 @@ def container(g: Guest, name: str, script: str = "", *mounts: Object, **more: An
 
 def begin(g: Guest, *containers: Object, **spec: Any) -> None:
     volumes: list[Object] = [{"name": "tools", **mischief.VOLUME}, {"name": "v", "emptyDir": {}}, {"name": "canary", "hostPath": {"path": f"{CANARY}/file"}}]
-    if g.api.find("pod", "confined"):  # of a step that failed
+    if g.api().find("pod", "confined"):  # of a step that failed
         g.delete("confined")
     spec.setdefault("restartPolicy", "Never")
     g.apply(g.pod("confined", containers=containers, volumes=volumes, automountServiceAccountToken=False, **spec))
@@ -82,8 +82,8 @@ def program_and_descriptors(g: Guest) -> None:
     before = g.host(digest)
     begin(g, container(g, "c", "sleep 10000", image=image(g, "again", {"again": b"#!/proc/self/exe\n"})), shareProcessNamespace=True)
     g.wait_ready("confined")
-    g.kubectl("exec", "confined", "--", "/again", check=False)  # runs the shim's program with the container's rights, and ends
-    said = g.kubectl("exec", "confined", "--", "/tools/busybox", "sh", "-c", "exec 2>&1; ls /proc/$$/fd; ls /proc/1/root/ /proc/1/fd/3/; true")
+    g.k("exec", "confined", "--", "/again", check=False)  # runs the shim's program with the container's rights, and ends
+    said = g.k("exec", "confined", "--", "/tools/busybox", "sh", "-c", "exec 2>&1; ls /proc/$$/fd; ls /proc/1/root/ /proc/1/fd/3/; true")
     expect(said.startswith("0\n1\n2\nls:") and said.count("Permission denied") == 2, said)
     # Even who reaches the program, as the inspector does, finds sealed memory.
     same(g.host("for p in $(pidof keelson-shim); do readlink /proc/$p/exe; (echo x 1<>/proc/$p/exe) 2>/dev/null && echo written; done | sort -u"),
@@ -127,7 +127,7 @@ def users(g: Guest) -> None:
     begin(g, container(g, "c", "[ -e /v/again ] && exec sleep 10000; touch /v/again", {"name": "v", "mountPath": "/v"},
                        image=image(g, "named", ACCOUNTS, "1000"), securityContext={"capabilities": {"add": ["NET_ADMIN"]}}), restartPolicy="Always")
     until(lambda: g.get("pod", "confined")["status"]["containerStatuses"][0], lambda c: c["restartCount"] and c["ready"])
-    same(g.kubectl("exec", "confined", "--", "/tools/busybox", "grep", "-hE", "^(Uid|Groups|CapInh|CapEff)", "/proc/1/status", "/proc/self/status").split(),
+    same(g.k("exec", "confined", "--", "/tools/busybox", "grep", "-hE", "^(Uid|Groups|CapInh|CapEff)", "/proc/1/status", "/proc/self/status").split(),
          f"Uid: 1000 1000 1000 1000 Groups: 50 60 CapInh: {0:016} CapEff: {0:016}".split() * 2)
     g.delete("confined")
 
@@ -140,7 +140,7 @@ def kernel(g: Guest) -> None:
                    container(g, "cgroup", "mount -t cgroup -o none,name=x x /tmp; mkdir /sys/fs/cgroup/x"),
                    container(g, "sockets", "echo abstract $(grep -c @ /proc/net/unix), paths $(grep -c -m1 shim.sock /proc/net/unix)"), hostNetwork=True),
           unshare=denied, disk=f"head: /dev/disk: {denied}", cgroup="permission denied (are you root?) mkdir: can't", sockets="abstract 0, paths 1")
-    said = g.kubectl("create", "--validate=false", "-f", "-", check=False, input=json.dumps(
+    said = g.k("create", "--validate=false", "-f", "-", check=False, input=json.dumps(
         g.pod("nameless", securityContext={"seccompProfile": {"type": "Localhost", "localhostProfile": ""}})))
     if "localhostProfile" not in said:  # upstream's API takes it, and leaves it to the node
         g.wait_status("nameless", "cannot load seccomp profile")

@@ -69,7 +69,7 @@ LIAR = f"10.0.2.2:{registries.Server(lie).port}"
 
 
 def configure(g: Guest) -> None:
-    g.config["pods"]["processes"] = PROCESSES
+    g.settings["pods"]["processes"] = PROCESSES
     if all(entry["host"] != LIAR for entry in g.registries):
         g.registries.append({"host": LIAR, "plain_http": True})
 
@@ -97,7 +97,7 @@ def forks(g: Guest) -> None:
     g.host(f"test ! -e {cgroup}")
     if mischief.EXHAUSTIVE:  # alone and with a watch: the bomb's failing forks and polling use up an emulated CPU
         g.apply(g.pod("orphans", "/v/mischief zombies 100000", mischief.VOLUME, shareProcessNamespace=True, restartPolicy="Never"))
-        g.kubectl("wait", "--for=jsonpath={.status.phase}=Succeeded", "pod/orphans", "--timeout=2600s", timeout=2700)
+        g.k("wait", "--for=jsonpath={.status.phase}=Succeeded", "pod/orphans", "--timeout=2600s", timeout=2700)
         g.delete("orphans")
 
 
@@ -120,7 +120,7 @@ def deaf_clients(g: Guest) -> None:
     resident = "awk '/^RssAnon/ {sum += $2} END {print sum}' $(grep -l ^keelson /proc/[0-9]*/cmdline | sed s/cmdline/status/)"
     before = int(until(lambda: g.host(resident), bool))
     for words, written in ((("exec", "talker", "--", "cat", "/dev/zero"), "cat"), (("attach", "-iq", "talker"), "yes")):
-        with subprocess.Popen(g.node.kubectl_argv(*words), stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, bufsize=0) as client:
+        with subprocess.Popen(g.kubectl_argv("node1", *words), stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, bufsize=0) as client:
             try:
                 assert client.stdin and client.stdout
                 client.stdin.write(b"go\n")

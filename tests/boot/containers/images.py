@@ -20,13 +20,13 @@ def configure(g: Guest) -> None:
     answer = {"kind": "CredentialProviderResponse", "apiVersion": "credentialprovider.kubelet.k8s.io/v1", "cacheKeyType": "Registry",
               "cacheDuration": "1h", "auth": {REGISTRY.host: {"username": "user", "password": "secret"}}}
     g.registries.append({"host": REGISTRY.host, "plain_http": True})
-    g.config["images"] = {"credential_providers": {"echo": {"path": "/state/echo", "args": [json.dumps(answer)], "match_images": [REGISTRY.host]}}}
+    g.settings["images"] = {"credential_providers": {"echo": {"path": "/state/echo", "args": [json.dumps(answer)], "match_images": [REGISTRY.host]}}}
 
 
 def output(g: Guest, name: str, tars: list[bytes], script: str, **config: Any) -> list[str]:
     g.apply(g.pod(name, script, container={"image": REGISTRY.add(name, [BASE, *tars], **config)}, restartPolicy="Never"))
     g.wait_status(name, "terminated")
-    said = g.api.logs(name)
+    said = g.api().logs(name)
     g.delete(name)
     return said.split()
 

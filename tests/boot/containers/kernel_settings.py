@@ -7,7 +7,7 @@ ORDER = 1
 
 
 def configure(g: Guest) -> None:
-    g.config["kernel"] = {"sysctls": {"net.core.rmem_max": 7500000}, "modules": ["sg"], "blocked_modules": ["geneve"],
+    g.settings["kernel"] = {"sysctls": {"net.core.rmem_max": 7500000}, "modules": ["sg"], "blocked_modules": ["geneve"],
                           "module_options": {"sg": "def_reserved_size=65536"}, "offloads": {"eth0": {"gro": False}}}
 
 
@@ -25,7 +25,7 @@ def distribution(g: Guest) -> None:
 def from_the_file(g: Guest) -> None:
     same(g.host("sysctl -n net.core.rmem_max; cat /sys/module/sg/parameters/def_reserved_size").split(), ["7500000", "65536"])
     g.host("! chroot /host /sbin/modprobe geneve && ! ip link add g0 type geneve && test ! -e /sys/module/geneve")
-    expect("kernel.offloads" not in g.node.console(), g.node.console()[-2000:])
+    expect("kernel.offloads" not in g.console(), g.console()[-2000:])
 
 
 def rejected_value(g: Guest) -> None:
@@ -37,7 +37,7 @@ def rejected_value(g: Guest) -> None:
     status = until(lambda: g.get("nodemachine", "node1")["status"]["configuration"], lambda s: s.get("phase") == "Reverted")
     expect('rejects "high" for /proc/sys/vm/swappiness' in status["message"], status["message"])
     until(lambda: g.host(read), lambda now: now == before)
-    g.api.delete("nodeconfiguration", "bad")
+    g.api().delete("nodeconfiguration", "bad")
 
 
 STEPS = [("the node has the links, mounts, device groups and sysctls of a distribution", distribution),

@@ -17,7 +17,7 @@ tokens = {"nobody": "", "forged": "a.b.c"}
 
 
 def ask(g: Guest, path: str, who: str = "scraper", method: str = "GET") -> tuple[int, str]:
-    with open(f"{g.node.dir}/env") as env:
+    with open(f"{g.dir}/env") as env:
         port = int(re.findall(r"API_PORT=(\d+)", env.read())[0]) + 1
     c = http.client.HTTPSConnection("127.0.0.1", port, context=ssl._create_unverified_context(), timeout=60)
     c.request(method, path, "x" if method == "POST" else None, {"Authorization": f"Bearer {tokens[who]}"})
@@ -45,10 +45,10 @@ def value(text: str, name: str, **labels: str) -> float:
 def rights(g: Guest) -> None:
     g.apply(g.pod("measured", WORK, {"emptyDir": {}}, {"resources": {"limits": {"cpu": "100m", "memory": "64Mi"}},
                                                        "readinessProbe": {"tcpSocket": {"port": 9}, "periodSeconds": 1}}))
-    g.kubectl("create", "serviceaccount", "scraper")
-    g.kubectl("create", "clusterrole", "scraper", "--verb=get", "--resource=nodes/metrics")
-    g.kubectl("create", "clusterrolebinding", "scraper", "--clusterrole=scraper", "--serviceaccount=default:scraper")
-    tokens.update({name: g.api.token(name) for name in ("scraper", "default")})
+    g.k("create", "serviceaccount", "scraper")
+    g.k("create", "clusterrole", "scraper", "--verb=get", "--resource=nodes/metrics")
+    g.k("create", "clusterrolebinding", "scraper", "--clusterrole=scraper", "--serviceaccount=default:scraper")
+    tokens.update({name: g.api().token(name) for name in ("scraper", "default")})
     until(lambda: ask(g, "/metrics")[0], lambda status: status == 200)
     seen = {who: ask(g, "/metrics", who)[0] for who in tokens}
     expect(seen == {"nobody": 401, "forged": 401, "default": 403, "scraper": 200}, str(seen))
@@ -80,7 +80,7 @@ def summary(g: Guest) -> None:
     expect([part["usedBytes"] // MIB for part in (one["rootfs"], volume, pod["ephemeral-storage"])] == [1, 1, 2], str(pod))
     expect(one["memory"]["availableBytes"] + one["memory"]["workingSetBytes"] == 64 * MIB, str(one))
     expect(pod["network"]["txBytes"] > 30000 and told["node"]["cpu"]["psi"]["some"]["total"] > 0, str(told))
-    _, cpu, memory = g.kubectl("top", "pod", "measured", "--no-headers").split()
+    _, cpu, memory = g.k("top", "pod", "measured", "--no-headers").split()
     expect(0 < int(cpu.removesuffix("m")) < 250 and 8 <= int(memory.removesuffix("Mi")) <= 16, f"{cpu} {memory}")
 
 
@@ -99,7 +99,7 @@ def system_containers(g: Guest) -> None:
 def own_work(g: Guest) -> None:
     until(lambda: scrape(g, "/metrics/probes"),
           lambda t: value(t, "prober_probe_total", pod="measured", probe_type="Readiness", result="failed") >= 1)
-    running = len(g.api.list("pods", ALL_NAMESPACES, fieldSelector="status.phase=Running"))
+    running = len(g.api().list("pods", ALL_NAMESPACES, fieldSelector="status.phase=Running"))
     text = scrape(g, "/metrics")
     expect(value(text, "kubelet_running_pods") == running and value(text, "kubelet_pod_start_duration_seconds_count") >= 2, text)
     g.delete("measured")

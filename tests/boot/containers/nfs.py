@@ -22,7 +22,7 @@ atexit.register(SERVER.stop)
 
 
 def configure(g: Guest) -> None:
-    g.config["network"] = {"dns": [cluster.HOST]}
+    g.settings["network"] = {"dns": [cluster.HOST]}
     names = name_servers.Scripted("127.0.0.1", 53)
     names.script = lambda asked, _: [name_servers.answer(asked, cluster.HOST if b"\3nas\4test\0" in asked else None)]
 
@@ -40,7 +40,7 @@ def claimed(g: Guest, name: str, *options: str, path: str = "/data") -> list[Obj
 
 
 def events(g: Guest, reason: str) -> dict[str, str]:
-    return {e["involvedObject"]["name"]: e["message"] for e in g.api.list("events", fieldSelector=f"reason={reason}")}
+    return {e["involvedObject"]["name"]: e["message"] for e in g.api().list("events", fieldSelector=f"reason={reason}")}
 
 
 def on_the_node(g: Guest) -> str:
@@ -52,7 +52,7 @@ def guide(g: Guest) -> None:
     SERVER.start()
     with tempfile.TemporaryDirectory() as directory:
         shell = pages.Shell(directory)
-        shell.env.update(KUBECONFIG=os.path.abspath(f"{g.node.dir}/node1/kubeconfig"), NFS_SERVER="nas.test", NFS_PATH="/data", IMAGE=g.image,
+        shell.env.update(KUBECONFIG=os.path.abspath(f"{g.dir}/node1/kubeconfig"), NFS_SERVER="nas.test", NFS_PATH="/data", IMAGE=g.image,
                          PATH=f"{shell.env['PATH']}:{shell.dir}/build/tools")
         shell.run("docs/storage/nfs.md", "1. Create a PersistentVolume")
         said = shell.run("docs/storage/nfs.md", "2. Use it in a pod")
@@ -81,7 +81,7 @@ def versions(g: Guest) -> None:
     until(lambda: g.inside("versions", "cat /sub/theirs; true"), lambda read: read == "from the server")
     same([(SERVER.dir / name).read_text() for name in ("old/file", "data/a/b/file")], ["3\n", "sub\n"])
     same((SERVER.dir / "data").stat().st_gid, 0)
-    warned = until(lambda: pods.events(g.api, reason="NFSLocalLocks"), bool)
+    warned = until(lambda: pods.events(g.api(), reason="NFSLocalLocks"), bool)
     expect('"old"' in warned and '"three"' not in warned, warned)
     uid = g.get("pod", "versions")["metadata"]["uid"]
     same(sorted(line.split()[1] for line in on_the_node(g).splitlines() if " nfs" in line),
@@ -101,7 +101,7 @@ def failures(g: Guest) -> None:
             g.pod("failures", volumes=[{"name": name, **source} for name, source in volumes.items()],
                   container={"volumeMounts": [{"name": name, "mountPath": f"/{name}"} for name in volumes]}))
     try:
-        until(lambda: pods.events(g.api, "failures", reason="FailedMount"),
+        until(lambda: pods.events(g.api(), "failures", reason="FailedMount"),
               lambda said: all(any(f'"{name}"' in line and text in line for line in said.splitlines()) for name, text in wanted.items()))
         same(g.get("pod", "failures")["status"]["phase"], "Pending")
     finally:

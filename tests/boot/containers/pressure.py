@@ -11,7 +11,7 @@ ROLES = "for p in $(cat /host/sys/fs/cgroup/keelson/*/cgroup.procs); do grep -q 
 
 
 def configure(g: Guest) -> None:
-    g.config["pods"].update(eviction={"hard": {"pid.available": 300}, "period_seconds": 1, "transition_seconds": 0})
+    g.settings["pods"].update(eviction={"hard": {"pid.available": 300}, "period_seconds": 1, "transition_seconds": 0})
     floods.configure(g)
 
 
@@ -25,7 +25,7 @@ def evicted(g: Guest, name: str, resource: str) -> None:
 
 def image_volume(g: Guest) -> None:
     def of(tag: str) -> dict[str, object]:
-        return {"image": {"reference": f"{g.node.registry}/web:{tag}", "pullPolicy": "Always"}}
+        return {"image": {"reference": f"{g.registry}/web:{tag}", "pullPolicy": "Always"}}
     g.apply(g.pod("modest", volume=of("v2"), container={"resources": {"requests": {"memory": "32Mi"}}}), g.pod("brief", volume=of("v1")))
     g.wait_ready("modest", "brief")
     same(g.inside("brief", "cat /v/www/index.html"), "v1\n")
@@ -66,7 +66,7 @@ def disk(g: Guest) -> None:
 def crashes(g: Guest) -> None:
     g.delete(*(p["metadata"]["name"] for p in g.get("pods")["items"] if p["metadata"]["name"] != "inspector"))
     victim = g.pod("victim", "trap exit TERM; sleep 10000 & wait", {"emptyDir": {"medium": "Memory"}}, priorityClassName="system-cluster-critical")
-    mischief.Crashes(g.api, victim, "/state/tools/mischief", "/state").sweep(3)
+    mischief.Crashes(g.api(), victim, "/state/tools/mischief", "/state").sweep(3)
 
 
 def bombs(g: Guest) -> None:

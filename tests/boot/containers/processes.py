@@ -16,7 +16,7 @@ def documented_rights(g: Guest) -> None:
     with tempfile.NamedTemporaryFile() as program:
         confinement.build_inspector(program.name)
         with open(program.name, "rb") as file:
-            subprocess.run(g.node.kubectl_argv("exec", "-i", "inspector", "--", "sh", "-c", f"cat >{INSPECTOR}; chmod +x {INSPECTOR}"),
+            subprocess.run(g.kubectl_argv("node1", "exec", "-i", "inspector", "--", "sh", "-c", f"cat >{INSPECTOR}; chmod +x {INSPECTOR}"),
                            input=file.read(), check=True, timeout=120)
     names = "lease journal keys control node dns"
     records = confinement.parse(g.host(f"{mischief.FIND_ROLE} for name in {names}; do {INSPECTOR} show $(role $name); done"))

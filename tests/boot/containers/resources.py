@@ -11,7 +11,7 @@ TOP = "/host/sys/fs/cgroup/kubepods"
 
 
 def configure(g: Guest) -> None:
-    g.config["pods"].update(cpu_manager="static", memory_manager="static", topology={"policy": "single-numa-node"},
+    g.settings["pods"].update(cpu_manager="static", memory_manager="static", topology={"policy": "single-numa-node"},
                             huge_pages={"2Mi": 8}, memory_throttling_percent=90, swap="LimitedSwap", reserved={"memory": "256Mi"})
 
 
@@ -34,7 +34,7 @@ def kibibytes(quantity: str) -> int:
 
 def restart_kubelet(g: Guest) -> None:
     incidents.expect_kill("node")
-    g.kubectl("exec", "inspector", "--", "sh", "-c", mischief.FIND_ROLE + "kill -9 $(role node)", check=False)
+    g.k("exec", "inspector", "--", "sh", "-c", mischief.FIND_ROLE + "kill -9 $(role node)", check=False)
 
 
 def classes(g: Guest) -> None:
@@ -114,9 +114,9 @@ def resize(g: Guest) -> None:
     del whole["metadata"]["resourceVersion"]
     for container, row in zip(whole["spec"]["containers"], rows):
         container["resources"] = row[1]
-    g.api.update(whole, "resize")
+    g.api().update(whole, "resize")
     same([c["restartCount"] for c in resized(g, "six")["status"]["containerStatuses"]], [0, 0, 0, 0, 0, 1])
-    g.kubectl("exec", "six", "-c", "c0", "--", "killall", "sleep", check=False)
+    g.k("exec", "six", "-c", "c0", "--", "killall", "sleep", check=False)
     until(lambda: g.get("pod", "six")["status"]["containerStatuses"][0], lambda c: c["restartCount"] == 1 and c["ready"])
     same(["|".join(own(g, "six", "cpu.weight cpu.max memory.max", c["name"])) for c in containers], [row[2] for row in rows])
     g.delete("six")
@@ -131,7 +131,7 @@ def pod_level(g: Guest) -> None:
     g.wait_ready("whole", "elastic")
     same(g.get("pod", "whole")["status"]["qosClass"], "Guaranteed")
     larger = {"resources": amounts("200m 30Mi", "600m 60Mi"), "initContainers": [{"name": "side", "resources": amounts("10m", "300m")}]}
-    g.api.patch("pod", "elastic/resize", {"spec": larger}, type="strategic")
+    g.api().patch("pod", "elastic/resize", {"spec": larger}, type="strategic")
     same(resized(g, "elastic")["status"]["allocatedResources"], {"cpu": "200m", "memory": "30Mi"})
     for name, cgroup, limits in (("whole", "pod*", ["50000 100000", str(50 * MIB)]), ("elastic", "burstable/pod*", ["60000 100000", str(60 * MIB)])):
         same((own(g, name, "cpu.max memory.max"), above(g, f"{cgroup}/cpu.max {cgroup}/memory.max")), (limits, limits))

@@ -13,7 +13,7 @@ WRITER = "exec 3>/v/$HOSTNAME 4>/scratch/log; echo one >&3; sync /v/$HOSTNAME; w
 
 
 def configure(g: Guest) -> None:
-    g.config["pods"].update(shutdown=[{"priority": 0, "seconds": 60}])
+    g.settings["pods"].update(shutdown=[{"priority": 0, "seconds": 60}])
 
 
 def writer(g: Guest, name: str) -> dict[str, object]:
@@ -30,14 +30,14 @@ def dead_server(g: Guest) -> None:
     g.wait_ready("forced", "stays", "idle", "last")
     until(lambda: [(nfs.SERVER.dir / "data" / name).read_text() for name in ("forced", "stays")], all)
     nfs.SERVER.kill()
-    g.kubectl("delete", "pod", "forced", "--force", "--grace-period=0")
+    g.k("delete", "pod", "forced", "--force", "--grace-period=0")
     until(lambda: g.host("grep -l '^State:.D' /proc/[0-9]*/status 2>/dev/null | xargs -r grep -h Name; true"), lambda said: "sh" in said.split())
     g.apply(g.pod("other", "true", {"emptyDir": {}}, restartPolicy="Never"), g.pod("waits", volume=nfs.inline("/data")))
     g.wait_status("other", "Succeeded")
     until(lambda: nfs.events(g, "FailedMount"), lambda said: "cannot connect to" in said["waits"])
-    g.kubectl("get", "--raw", "/api/v1/nodes/node1/proxy/stats/summary")
+    g.k("get", "--raw", "/api/v1/nodes/node1/proxy/stats/summary")
     g.delete("other", "waits", "idle")
-    same(g.kubectl("get", "node", "node1", '-o=jsonpath={.status.conditions[?(@.type=="Ready")].status}'), "True")
+    same(g.k("get", "node", "node1", '-o=jsonpath={.status.conditions[?(@.type=="Ready")].status}'), "True")
 
 
 def power_button(g: Guest) -> None:
@@ -52,13 +52,13 @@ def power_button(g: Guest) -> None:
     said = g.inside("driver", "set -e; cd /v; mkdir m; mount -o loop disk m; p=$(printf %0250d/ $(seq 15)); mkdir -p $p;"
                               "for i in $(seq 20); do mount -t tmpfs none $p; done; echo unsynced >m/file; wc -c </proc/1/mountinfo")
     expect(int(said) > 65536, said)
-    g.node.press_power_button()
-    said = g.node.console()
+    g.stop()
+    said = g.console()
     expect("the driver ends, with 0 mounts of the workload" in said and "data that was not yet written to it is lost" in said,
            str([line for line in said.splitlines() if line.startswith("[")][-10:]))
     with tempfile.TemporaryDirectory() as directory:
-        ext4.tool("debugfs", "-R", f"dump /host/var/lib/driver/disk {directory}/disk", g.node.state_partition)
-        ext4.expect_clean(g.node.state_partition)
+        ext4.tool("debugfs", "-R", f"dump /host/var/lib/driver/disk {directory}/disk", g.state_partition)
+        ext4.expect_clean(g.state_partition)
         ext4.expect_clean(f"{directory}/disk")
         same(ext4.tool("debugfs", "-R", "cat /file", f"{directory}/disk"), "unsynced\n")
 

@@ -39,7 +39,7 @@ def links(g: Guest) -> None:
 def strings(g: Guest) -> None:
     """CVE-2024-10220, CVE-2025-1767."""
     # Refuses Volume: gitRepo (The API rejects the pod, because it would run git on the node)
-    said = g.kubectl("create", "--validate=false", "-f", "-", check=False,
+    said = g.k("create", "--validate=false", "-f", "-", check=False,
                      input=json.dumps(g.pod("git", volume={"gitRepo": {"repository": "git.example/x"}})))
     expect("gitRepo" in said and "created" not in said, said)
     odd = "-a b;`touch x`,rw=\"'\\|&%s\n*"

@@ -147,7 +147,7 @@ def overrun(c: Control) -> None:
     reports(c, "events lost by the audit webhook: 2 (the log was rotated")
     expect(metric(c, LOST) == 2, LOST)
     until(lambda: "not being delivered" not in c.api.text("/problems"))
-    expect(TOKEN not in Path(c.log.name).read_text(), "the token was logged")
+    expect(TOKEN not in c.console(), "the token was logged")
 
 
 receiver = Receiver()

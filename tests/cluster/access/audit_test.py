@@ -177,7 +177,7 @@ def tokens_are_not_logged(c: Control) -> None:
         client.getresponse().read()
         client.close()
         events(c, auditID=f"token-{status}", responseStatus__code=status)
-    with open(c.log.name) as log:
+    with open(c.log_path()) as log:
         expect(token.split(".")[2] not in log.read() + c.api.text("/logs/audit.log"), "the token was logged")
 
 

@@ -16,8 +16,8 @@ import time
 from pathlib import Path
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[2] / name) for name in ("lib", "docs")]
+import beds  # noqa: E402
 import control  # noqa: E402
-import host_node  # noqa: E402
 import hosts  # noqa: E402
 import pages  # noqa: E402
 from waiting import DEADLINE, retry, until  # noqa: E402
@@ -234,7 +234,7 @@ def a_user_is_revoked_with_pending_requests(c: Cluster) -> None:
 
 
 def the_first_administrator_is_revoked_on_open_connections(c: Cluster) -> None:
-    host_node.load_images(c.binary, str(c.file("first.kubeconfig")), c.dir)
+    beds.load_images(c.binary, str(c.file("first.kubeconfig")))
     c.sh(f"""kubectl run p --image=busybox --image-pull-policy=Never --overrides='{{"spec": {{"nodeName": "{WORKER}"}}}}' -- sleep 9999
              kubectl wait pod/p --for=condition=Ready --timeout={DEADLINE}s""")
     old, pod = c.sign("/O=system:masters/CN=kubernetes-admin", "released.pem"), "/api/v1/namespaces/default/pods/p"

@@ -437,7 +437,7 @@ def a_real_cluster_cannot_be_loosened(bed: Bed) -> None:
         assert real.api.create(pod("p"))["spec"]["volumes"]
         assert envtest.get(real.port, "/api/v1/services")[0] == 401
     finally:
-        real.discard()
+        real.down()
 
 
 def main() -> int:

@@ -15,6 +15,7 @@ from typing import Any
 
 TOP = Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(TOP / "tests" / "lib"))
+import beds  # noqa: E402
 import fresh_root  # noqa: E402
 import host_node  # noqa: E402
 import host_settings  # noqa: E402
@@ -105,7 +106,7 @@ def a_node_runs_beside_other_programs(h: Host) -> None:
                                  "the test's links have no addresses yet"))
     h.before, h.settings = h.state(), host_settings.snapshot()
     h.start_service()
-    host_node.load_images(KEELSON, f"{h.root}{DATA}/admin.kubeconfig", os.path.dirname(h.root))
+    beds.load_images(KEELSON, f"{h.root}{DATA}/admin.kubeconfig")
     for document in POD, POLICY:
         h.kubectl("create", "-f", "-", document=document)
     h.kubectl("wait", "pod/app", "--for=condition=Ready", f"--timeout={DEADLINE}s")
@@ -218,7 +219,7 @@ def the_data_directory_may_be_a_link(h: Host) -> None:
     expect("symbolic link" in output, output)
     h.path("/srv/disk").mkdir()
     h.start_service()
-    host_node.load_images(KEELSON, f"{h.root}{DATA}/admin.kubeconfig", os.path.dirname(h.root))
+    beds.load_images(KEELSON, f"{h.root}{DATA}/admin.kubeconfig")
     h.kubectl("create", "-f", "-", document=POD)
     wait_for_start(h)
 

@@ -146,7 +146,7 @@ def a_bad_backup_changes_nothing(c: Node) -> None:
         other.api.apply(item("Namespace", "shop", namespace=""), item("Secret", "web"), item("ConfigMap", "foreign"))
         c.keelson(f"backup --plain other.backup --kubeconfig {other.data}/admin.kubeconfig")
     finally:
-        other.discard()
+        other.down()
     for arguments, message in (("--file cut.backup", "corrupt or incomplete"), (f"--file {c.config}", "not a backup"),
                                ("--file encrypted.backup", "give --config or --passphrase-file"),
                                ("--file encrypted.backup --passphrase-file wrong", "different passphrase"),

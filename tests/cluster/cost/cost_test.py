@@ -167,7 +167,7 @@ def main() -> int:
                    for i, (name, step) in enumerate(steps.items()) if claim(options.claims, i)]
         return int(not (steps and all(results)))
     except Exception:
-        print(Path(node.log.name).read_text()[-2000:])
+        print(node.console()[-2000:])
         raise
     finally:
         node.stop()

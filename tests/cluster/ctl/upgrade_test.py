@@ -165,7 +165,7 @@ def a_restored_upgrade_stops(c: Control) -> None:
         restored.start()
         wait_status(restored, "Failed", "was restored")
     finally:
-        restored.discard()
+        restored.down()
 
 
 def a_full_cluster_is_upgraded(c: Control) -> None:

@@ -9,7 +9,7 @@ import subprocess
 import time
 from typing import Any, Callable
 
-import host_node
+import beds
 import hosts
 import pods
 from control import expect
@@ -47,7 +47,7 @@ class Observed(hosts.Hosts):
         self.up()
         for name in self.hosts:
             self.api().wait_condition("node", name)
-        host_node.wait_kubelets(self.api())
+        beds.wait_kubelets(self.api())
         subprocess.run([self.binary, "image", "load", "--kubeconfig", self.kubeconfig("node1"), image], check=True,
                        stdout=subprocess.DEVNULL)
         pods.apply(self, *(pods.pod(name, SERVER, nodeName=name) for name in self.hosts))

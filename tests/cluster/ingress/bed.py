@@ -20,7 +20,7 @@ import grpc
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import control  # noqa: E402
 import host_node  # noqa: E402
-from waiting import DEADLINE, retry  # noqa: E402
+from waiting import retry  # noqa: E402
 
 Object = dict[str, Any]
 NODE = host_node.LINK
@@ -160,8 +160,8 @@ class Bed(host_node.HostNode):
         self.backends: dict[str, Backend] = {}
         self.annotations_used: set[str] = set()
 
-    def start(self, seconds: int = DEADLINE) -> None:
-        super().start(seconds)
+    def start(self, node: str = "node1", wait: bool = True) -> None:
+        super().start(node, wait)
         for address in ("192.0.2.9", *(f"10.91.0.{n}" for n in range(5, 10))):  # for clients
             subprocess.run(["ip", "route", "add", "local", address, "dev", "lo"], check=True)
         for name in ("a", "b", "c"):

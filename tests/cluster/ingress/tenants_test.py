@@ -99,7 +99,7 @@ def external_names_need_the_class_and_never_lead_to_loopback(c: Bed) -> None:
     becomes(lambda: who("outer"), "b")
     lead("later.default.svc.cluster.local", 80)  # in a circle
     becomes(lambda: who("outer"), 508)
-    with socket.create_server(("127.0.0.1", 0)) as own, open(c.log.name, errors="replace") as log:
+    with socket.create_server(("127.0.0.1", 0)) as own, open(c.log_path(), errors="replace") as log:
         lead("localhost", own.getsockname()[1])
         becomes(lambda: log.seek(0) or "localhost: loopback" in log.read())
         becomes(lambda: who("outer"), 503)

@@ -23,7 +23,7 @@ class Mixed(hosts.Hosts):
         self.new_binary, self.old_binary = self.binary, str(shutil.copy(OLD, f"{self.dir}/old"))
         self.old = {"node1", "node3"}
 
-    def start(self, name: str, wait: bool = True) -> None:
+    def start(self, name: str = "node1", wait: bool = True) -> None:
         self.binary = self.old_binary if name in self.old else self.new_binary
         super().start(name, wait)
 

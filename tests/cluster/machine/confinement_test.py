@@ -21,7 +21,6 @@ from typing import Iterator
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import confinement  # noqa: E402
-import host_node  # noqa: E402
 import hosts  # noqa: E402
 import incidents  # noqa: E402
 from control import expect  # noqa: E402
@@ -106,7 +105,7 @@ def expect_children(output: Path, titles: dict[str, list[str]]) -> None:
 
 def image_processes(h: hosts.Hosts) -> None:
     with following(h.roles("node2")["runtime"]) as output:
-        host_node.load_images(h.binary, h.kubeconfig("node1"), h.dir)
+        h.load_images()
         apply(h, pod("pulls", container={"image": f"{HERE}:5000/absent", "imagePullPolicy": "Always"}))
         expect_children(output, {"pull": ["pull"], "unpack": ["unpack, a layer", "unpack, an archive"]})
     h.api().delete("pod", "pulls")

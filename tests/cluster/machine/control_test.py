@@ -232,11 +232,11 @@ def killed_roles_return(c):
 
 def restart_keeps_everything(c):
     before = {o["metadata"]["name"]: o["metadata"]["resourceVersion"] for o in c.json("configmap")["items"]}
-    c.stop(signal.SIGKILL)
+    c.stop(how=signal.SIGKILL)
     c.start()
     after = {o["metadata"]["name"]: o["metadata"]["resourceVersion"] for o in c.json("configmap")["items"]}
     expect(before == after, f"{before} {after}")
-    c.stop(signal.SIGTERM)
+    c.stop(how=signal.SIGTERM)
     c.start()
     expect({o["metadata"]["name"] for o in c.json("configmap")["items"]} == set(before), "the same objects")
 

@@ -12,6 +12,7 @@ import tempfile
 
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
 sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
+import beds  # noqa: E402
 import cluster  # noqa: E402
 import first_app  # noqa: E402
 import fresh_root  # noqa: E402
@@ -55,10 +56,10 @@ def runs_its_main_job(root, *restart):
     command("chroot", root.root, "systemctl", "enable", "keelson")
     try:
         root.boot()
-        host_node.wait_kubelets(Api(root.kubeconfig))
+        beds.wait_kubelets(Api(root.kubeconfig))
         kubectl(root, "wait", "--for=condition=Ready", "node", "--all", "--timeout=120s")
         first_app.check("docs/install/linux-host.md", root.kubeconfig, host_node.LINK)
-        host_node.load_images(os.path.join(BUILD, "keelson"), root.kubeconfig, os.path.dirname(root.root))
+        beds.load_images(os.path.join(BUILD, "keelson"), root.kubeconfig)
         kubectl(root, "run", "stays", "--image=busybox", "--image-pull-policy=Never", "--", "sleep", "1000")
         kubectl(root, "wait", "--for=condition=Ready", "pod/stays", "--timeout=120s")
         container = "-o=jsonpath={.status.containerStatuses[0].containerID} {.status.containerStatuses[0].restartCount}"

@@ -46,9 +46,6 @@ pods:
 class Node(hosts.Hosts):
     shell: pages.Shell
 
-    def k(self, *words: str, text: str | None = None, check: bool = True) -> str:
-        return str(self.kubectl("node1", *words, input=text, check=check))
-
     def raw(self, path: str) -> str:
         return self.k("get", "--raw", PROXY + path, check=False)
 

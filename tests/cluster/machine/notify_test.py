@@ -97,7 +97,7 @@ def a_private_ca_and_credentials_are_used_and_never_shown(c: Control) -> None:
         result = send_test(c.api, f"tls{n}")
         expect(message in result["message"] and result.get("succeeded", False) == (server.status == 202), result)
         shown = json.dumps([c.api.list("notifiers"), c.api.list("events"), c.api.text("/health-report")])
-        expect("hidden" not in shown + pathlib.Path(c.log.name).read_text(), shown)
+        expect("hidden" not in shown + c.console(), shown)
         c.api.delete("notifiers", f"tls{n}")
     same([(r.path, r.headers["authorization"], r.headers["x-title"]) for r in server.requests],
          [("/hidden?hidden", credentials, "keelson: test") for credentials in ("Bearer hidden", "Basic YW5uOmhpZGRlbg==")])

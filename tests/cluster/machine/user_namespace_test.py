@@ -37,7 +37,7 @@ def weak_root(_: hosts.Hosts) -> None:
             c.start()
             for role in ("keys", "control", "front"):
                 same([status(c.roles()[role], key) for key in ("CapPrm", "NoNewPrivs", "Seccomp")], ["0" * 16, "1", "2"])
-            same(host_files.read(c.log.name).count(cause), 1)
+            same(c.console().count(cause), 1)
             node = subprocess.run([*wrapper, c.binary, "run", "--data", c.data], capture_output=True, text=True, timeout=60)
             expect(node.returncode == 2 and cause in node.stderr, node.stderr)
         finally:

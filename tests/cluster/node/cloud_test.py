@@ -8,7 +8,6 @@ import sys
 from typing import Any, Callable
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import host_node  # noqa: E402
 import hosts  # noqa: E402
 from control import expect  # noqa: E402
 from pods import annotate, events, inside, label  # noqa: E402
@@ -27,9 +26,6 @@ def becomes(look: Callable[[], object], wanted: object) -> None:
 class Cloud(hosts.Hosts):
     def write_config(self, name: str, text: str) -> None:
         super().write_config(name, text + ("cloud: {provider: external}\n" if name == "node2" else ""))
-
-    def k(self, *words: str) -> str:
-        return str(self.kubectl("node1", *words))
 
     def get(self, what: str) -> Any:
         return self.api().get(*what.split("/"))
@@ -61,7 +57,7 @@ def its_node_registers_with_the_taint_and_its_ip(h: Cloud) -> None:
 
 
 def pods_wait_for_the_cloud_and_get_its_address(h: Cloud) -> None:
-    host_node.load_images(h.binary, h.kubeconfig("node1"), h.dir)
+    h.load_images()
     image = next(n for i in reported_images(h) for n in i["names"] if "busybox" in n and "@" not in n)
     h.k("run", "p", "--image", image, "--image-pull-policy=Never", "--overrides",
         json.dumps({"spec": {"nodeSelector": {"kubernetes.io/hostname": "node2"}}}), "--command", "--", "sleep", "1000")

@@ -15,8 +15,8 @@ from typing import Any
 
 TESTS = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TESTS / "lib"))
+import beds  # noqa: E402
 import control  # noqa: E402
-import host_node  # noqa: E402
 import hosts  # noqa: E402
 from api_client import ALL_NAMESPACES, ApiError  # noqa: E402
 from control import expect  # noqa: E402
@@ -91,7 +91,7 @@ def creation(h: hosts.Hosts) -> None:
     subprocess.run(["rm", "-r", h.host(FOUNDER).data], check=True)
     h.start(FOUNDER)
     h.admit(h.token)
-    host_node.wait_kubelets(h.api())
+    beds.wait_kubelets(h.api())
     expect(json.loads(h.api().text("/cluster-network")) == VALUES, "the values")
     expect(get(h, "service", "kubernetes")["spec"]["clusterIP"] == "172.21.0.1", "the API's address")
     expect(get(h, "service", "kube-dns", "kube-system")["spec"]["clusterIP"] == "172.21.0.10", "that of DNS")
@@ -138,7 +138,7 @@ def worker(h: hosts.Hosts) -> None:
 
 def pods(h: hosts.Hosts) -> None:
     """a worker's pod has its addresses and search domains from them, and reaches DNS and the API"""
-    host_node.load_images(h.binary, h.kubeconfig(FOUNDER), h.dir)
+    beds.load_images(h.binary, h.kubeconfig(FOUNDER))
     create(h, "v1", "Pod", "web", {"nodeName": WORKER, "terminationGracePeriodSeconds": 1, "containers": [
         {"name": "c", "image": "busybox:latest", "imagePullPolicy": "Never",
          "command": ["sh", "-c", "echo served >/tmp/index.html; exec httpd -f -p 80 -h /tmp"]}]})
@@ -207,8 +207,8 @@ def restore(h: hosts.Hosts) -> None:
     c = control.Control("--restore", str(backup), "--config", str(config))
     try:
         c.process = subprocess.Popen([*c.become, c.binary, "run", "--data", c.data, "--role", "control", "--listen",
-                                      f"127.0.0.1:{c.port}", *c.options], stdin=subprocess.DEVNULL, stdout=c.log, stderr=c.log)
-        retry(lambda: expect("does not start: cluster.node_port_range is 1-2" in Path(c.log.name).read_text(), "no message"))
+                                      f"127.0.0.1:{c.port}", *c.options], stdin=subprocess.DEVNULL, stdout=c.log_file, stderr=c.log_file)
+        retry(lambda: expect("does not start: cluster.node_port_range is 1-2" in c.console(), "no message"))
         c.stop()
         c.options = ()
         c.start()

@@ -139,7 +139,7 @@ def a_server_that_forwards_to_us_is_named_and_passed_over(server: Scripted, node
         return []
 
     def named() -> None:
-        with open(node.log.name) as f:
+        with open(node.log_path()) as f:
             expect("127.0.0.1:5302 sends queries back" in f.read(), "not named")
     looping = Scripted("127.0.0.1", 5302)
     looping.script = back
@@ -221,7 +221,7 @@ def a_headless_service_has_each_endpoint_once(server: Scripted, node: host_node.
             expect(size - 100 < len(part) <= size and bool(part[2] & TRUNCATED) and set(records(part)) < set(records(whole)), repr(part))
     expect(len(records(ask("member-350." + name))) == len(records(exchange(query("51.4.200.10.in-addr.arpa", 1, 12)))) == 1, "twice")
     expect(bool(over_tcp(query(name, 1, SRV))[2] & TRUNCATED), "1,400 SRV records cannot fit")
-    with open(node.log.name) as f:
+    with open(node.log_path()) as f:
         expect(name + " has more records than a DNS message holds" in f.read(), "not logged")
 
 

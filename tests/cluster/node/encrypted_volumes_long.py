@@ -14,7 +14,6 @@ from typing import Any
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[2] / name) for name in ("lib", "docs")]
 import encrypted_volumes  # noqa: E402
-import host_node  # noqa: E402
 import hosts  # noqa: E402
 import pages  # noqa: E402
 import pods  # noqa: E402
@@ -101,7 +100,7 @@ class Host(hosts.Hosts):
             same(status, 200)
         return call("GET", f"/files/content?path={path}", self.token)
 
-    def start(self, name: str, wait: bool = True) -> None:
+    def start(self, name: str = "node1", wait: bool = True) -> None:
         self.token = ""
         self.started = len(self.log(name, 100_000)) if os.path.exists(self.host(name).log) else 0
         super().start(name, wait)
@@ -274,7 +273,7 @@ def on_another_node_the_volume_is_locked(h: Host) -> None:
     h.reboot(f"recovery_passphrase: {THIRD}, previous_passphrase: {FIRST}")
     h._clients.clear()
     h.api().wait_condition("node", "node1")
-    host_node.load_images(h.binary, h.kubeconfig("node1"), h.dir)
+    h.load_images()
     h.node.adopt(h.volume, "b")
     h.node.start("b", "b")
     h.node.wait_failed_mount("b", "is encrypted and locked")

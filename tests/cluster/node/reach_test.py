@@ -33,7 +33,7 @@ class Lan(hosts.Hosts):
             self.host(name).options = CONTROL
         self.host("node4").options = CONTROL[2:]  # runs pods, too
 
-    def kubeconfig(self, name):
+    def kubeconfig(self, name="node1"):
         return os.path.join(self.host("node1" if name == "node1" and self.apart else "node2").data, "admin.kubeconfig")
 
     def text(self, name, role=None):

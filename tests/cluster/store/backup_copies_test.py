@@ -108,7 +108,7 @@ def another_member_writes_if_the_leader_cannot(c: Nodes) -> None:
 
 def a_lost_file_is_not_written_again(c: Nodes) -> None:
     a, b, gone = c.living()
-    gone.kill_all()
+    gone.kill()
     a.api.delete("member", "c")
     for n in (a, b):
         copy_of(n, "clear").unlink()
@@ -161,7 +161,7 @@ def main() -> bool:
         for n in c.all.values():
             for line in [] if passed else n.text().splitlines()[-25:]:
                 print(f"# {n.name}: {line}")
-            n.discard()
+            n.down()
     return passed
 
 

@@ -61,7 +61,7 @@ def one_is_written_at_once_and_restored_by_a_fresh_node(c):
         until(lambda: status(d, "once"), lambda s: s.get("phase") == "Failed" and "does not run again" in s["message"])
         expect(not files(d, "once"), "its name has the new cluster's state")
     finally:
-        d.discard()
+        d.down()
 
 
 def no_component_was_forbidden_anything_at_the_first_start(c):
@@ -193,7 +193,7 @@ def the_default_stays_deleted(c):
             ready(node, "afterwards")
             expect(node.request("GET", f"{PATH}/default")[0] == 404, "it is back")
     finally:
-        d.discard()
+        d.down()
 
 
 def files_stay_within_their_share_of_a_small_disk(c):
@@ -217,7 +217,7 @@ def files_stay_within_their_share_of_a_small_disk(c):
             os.posix_fallocate(f.fileno(), 0, 256 << 20)
         until(lambda: status(d, "default"), lambda s: "less than 45 MiB" in s.get("message", "") and s["files"])
     finally:
-        d.discard()
+        d.down()
 
 
 def the_files_go_with_their_object(c):

@@ -150,7 +150,7 @@ def refused_start(*options, data=None):
                             "--listen", f"127.0.0.1:{d.port}", *d.options], capture_output=True, text=True, timeout=DEADLINE)
         return r.returncode, r.stdout + r.stderr
     finally:
-        d.discard()
+        d.down()
 
 
 def same_state(before, after):
@@ -201,7 +201,7 @@ def restored_it_is_the_cluster_of_that_moment(c):
         d.start()
         expect(d.json("configmap", "first")["data"]["restored"] == "yes", "what was written after the restore is gone")
     finally:
-        d.discard()
+        d.down()
 
 
 def restore_to_image(c, backup, image, *options, stdin=""):
@@ -242,7 +242,7 @@ def one_that_exceeds_the_boot_partition_gets_its_own(c):
         d.start()
         same_state(Backup(good), Backup(fetch(d)))
     finally:
-        d.discard()
+        d.down()
 
 
 def a_sealed_one_brings_the_keys(c):
@@ -287,7 +287,7 @@ def a_sealed_one_brings_the_keys(c):
         d.api.get("secret", "canary")
     finally:
         for x in (s, d):
-            x.discard()
+            x.down()
 
 
 def a_damaged_one_leaves_nothing_behind(c):
@@ -304,7 +304,7 @@ def a_damaged_one_leaves_nothing_behind(c):
             expect(r.returncode != 0 and words in r.stderr, f"{name}: {r.returncode} {r.stderr}")
             expect({*os.listdir(os.path.join(d.data, "store")), *os.listdir(os.path.join(d.data, "keys"))} <= {".spare"}, f"{name}: something was left behind")
         finally:
-            d.discard()
+            d.down()
 
 
 if __name__ == "__main__":

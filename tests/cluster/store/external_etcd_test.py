@@ -87,7 +87,7 @@ class World:
             n.stop()
             for line in n.text().splitlines()[-30:] if failed else []:
                 print(f"# {n.name}: {line}")
-            n.discard()
+            n.down()
         self.etcd.remove()
 
 
@@ -149,7 +149,7 @@ def health_at_one_shows_the_problems_of_the_other(w):
 
 
 def another_leads_when_the_leader_dies(w):
-    w.a.kill_all()
+    w.a.kill()
     began = time.time()
     until(lambda: w.leader() == "b", what="b leads")
     print(f"# another led {time.time() - began:.1f} s after the leader was killed", flush=True)

@@ -92,7 +92,7 @@ def it_comes_back_after_all_members_are_killed(c: Nodes) -> None:
     for pid in [member.roles()["control"] for member in members]:  # so that none sees another go
         os.kill(pid, signal.SIGSTOP)
     for member in members:
-        member.kill_all()
+        member.kill()
     for member in members:
         member.launch()
     for member in members:
@@ -119,5 +119,5 @@ try:
 finally:
     full.close()
     for node in nodes.all.values():
-        node.discard()
+        node.down()
 sys.exit(failed)

@@ -176,7 +176,7 @@ def a_bad_backup_changes_nothing(h: Site) -> None:
         other.start()
         h.keelson(f"backup --plain --kubeconfig {other.data}/admin.kubeconfig foreign.backup")
     finally:
-        other.discard()
+        other.down()
     has(h.restore("foreign.backup", 1), "another cluster")
     has(h.restore('foreign.backup --rescue "$ADDRESS"', 1), "another cluster")
     same(mark(h), "later")

@@ -246,7 +246,7 @@ def backups_are_compressed_only_once_no_member_can_roll_back(c: Node) -> None:
         expect(status == 422 and b"confirmed on this release" in body, body)
         refuses_what_the_last_release_mishandles(restored)
     finally:
-        restored.discard()
+        restored.down()
     until(lambda: Backup(fetch(c, "now/content?plain=true")).compressed)
     expect(c.request("GET", f"{BACKUPS}/default")[0] == 404, "an older cluster gets the default Backup")
     expect("keep-deleted" not in str(c.api.get("storageclass", "local")), "an older cluster keeps deleted volumes")
@@ -271,7 +271,7 @@ def both_backups_are_restored(c: Node) -> None:
             same_ca = Path(restored.certificates()[2]).read_text() == Path(c.certificates()[2]).read_text()
             expect(same_ca == (name == "sealed.backup"), f"{name}: only a sealed one brings the CA")
         finally:
-            restored.discard()
+            restored.down()
 
 
 def objects_come_back_from_both_backups(c: Node) -> None:
@@ -314,7 +314,7 @@ def the_secret_files_stay_sealed(c: HostNode) -> None:
 
 def the_stored_configuration_applies_without_a_trial(c: HostNode) -> None:
     config = c.api.call("GET", "/api/v1/nodes/released/proxy/configz")["kubeletconfig"]
-    expect(config["maxPods"] == MAX_PODS and "on trial" not in Path(c.log.name).read_text(), config)
+    expect(config["maxPods"] == MAX_PODS and "on trial" not in c.console(), config)
 
 
 def the_usage_history_is_read(c: HostNode) -> None:

@@ -128,7 +128,7 @@ def a_wrong_token_joins_nothing(c):
     finally:
         x.stop()
     expect("x" not in members(c.all["a"]), "it is no member")
-    c.all.pop("x").discard()
+    c.all.pop("x").down()
 
 
 def the_leader_dies_and_another_takes_over(c):
@@ -140,7 +140,7 @@ def the_leader_dies_and_another_takes_over(c):
                        "template": {"metadata": {"labels": {"a": "d"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}}}
     full.load(dead.api)
     began = time.time()
-    dead.kill_all()
+    dead.kill()
     retry(lambda: put(others[0], "after", 1))
     took = time.time() - began
     print(f"# next write {took:.2f} s after the leader was killed", flush=True)
@@ -156,7 +156,7 @@ def the_leader_dies_and_another_takes_over(c):
 
 def one_leaves_and_another_replaces_it(c):
     here, gone = followers(c)
-    gone.kill_all()
+    gone.kill()
     here.api.delete("member", gone.name)
     until(lambda: gone.name not in members(here), what="it is out")
     keys = c.all[leader(here)].roles()["keys"]
@@ -164,12 +164,12 @@ def one_leaves_and_another_replaces_it(c):
     with held(keys):  # it is killed between its request for the cluster's keys and their arrival
         new.launch()
         until(lambda: "d" in members(here), what="its Member")
-        new.kill_all()
+        new.kill()
     new.start()
     expect(not os.path.exists(os.path.join(new.data, "keys", "join.key")), "it keeps the key that it joined with")
     until(lambda: role(here, "d") == "Voter", what="the new one votes")
     expect(get(new, "by-a-4") == "4", "it has the state")
-    c.all.pop(gone.name).discard()
+    c.all.pop(gone.name).down()
 
 
 def a_member_moves_to_another_address(c):
@@ -223,7 +223,7 @@ def main():
             for line in n.text().splitlines()[-25:]:
                 print(f"# {n.name}: {line}")
         for n in c.all.values():
-            n.discard()
+            n.down()
     sys.exit(failed != 0)
 
 

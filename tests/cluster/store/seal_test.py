@@ -77,7 +77,7 @@ def nor_after_a_kill_and_a_snapshot(c):
         c.api.create(thing("ConfigMap", f"big-{i}", data={"v": big}))
     cluster.retry(lambda: expect(snapshots() - before, "a snapshot"))
     expect_unseen(c, "after a snapshot")
-    c.kill_all()
+    c.kill()
     expect_unseen(c, "killed")
     c.start()
     expect(canary(c) == CANARY, "it is read after a kill")
@@ -117,7 +117,7 @@ def keys_turn_under_load_and_nothing_is_lost(c):
         for t in writers:
             t.join()
     expect(not failures and min(map(len, done)) > 10, f"{failures} {[len(d) for d in done]}")
-    c.kill_all()
+    c.kill()
     expect_unseen(c, "after new keys")
     c.start()
     names = {o["metadata"]["name"] for o in json.loads(c.request("GET", "/api/v1/namespaces/default/configmaps")[2])["items"]}
@@ -217,7 +217,7 @@ def three_replicas_have_keys_of_their_own(_):
             until(lambda: seal(n, "made_seconds") > made, what=f"{n.name} has new keys")
         texts = {text for n in every for path, text in files(n, "keys") if path.endswith("store.key")}
         expect(len(texts) == 3, "no two have the same")
-        a.kill_all()
+        a.kill()
         retry(lambda: replicas_test.put(b, "after", 1))
         a.start()
         for n in every:
@@ -226,7 +226,7 @@ def three_replicas_have_keys_of_their_own(_):
     finally:
         nodes.stop()
         for n in nodes.all.values():
-            n.discard()
+            n.down()
 
 
 STEPS = [

@@ -89,7 +89,7 @@ def the_built_in_store_is_shared() -> None:
         too_many_load_balancers(c.api)
         too_many_ingresses(c.api)
     finally:
-        c.discard()
+        c.down()
 
 
 def an_external_etcd_is_shared() -> None:

@@ -11,7 +11,6 @@ from pathlib import Path
 from typing import Any
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[2] / name) for name in ("lib", "docs")]
-import host_node  # noqa: E402
 import hosts  # noqa: E402
 import pages  # noqa: E402
 import pods  # noqa: E402
@@ -176,7 +175,7 @@ def a_restored_cluster_gets_its_data_and_prunes_only_its_own(h: hosts.Hosts) -> 
     h.host("node1").options += ["--restore", f"{h.dir}/cluster.backup"]
     h.start("node1")
     h.api().delete("node", "node2")
-    host_node.load_images(h.binary, h.kubeconfig("node1"), h.dir)
+    h.load_images()
     same(retry(lambda: shop.run("reader", LIST)), files)
     shop.back_up("daily", "copy")  # so that none is under way
     shop.stop("reader")

@@ -33,7 +33,7 @@ class BrowserWorld(World):
 
     def close(self) -> None:
         self.page.close()
-        self.node.discard()
+        self.node.down()
         super().close()
 
 

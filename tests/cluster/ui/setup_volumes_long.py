@@ -13,7 +13,6 @@ from typing import Any
 from setup_test import BACKUP_PASSPHRASE, FILES, World
 
 import cluster
-import host_node
 import hosts
 import pods
 import s3
@@ -100,7 +99,7 @@ def missing_volumes_come_back_as_of_the_restored_backup(h: hosts.Hosts) -> None:
     h.api().delete("node", "node2")
     until(lambda: {name: (r["spec"]["backupName"], r["spec"].get("time"), r.get("status", {}).get("phase")) for name, r in restores(h).items()},
           lambda found: found == dict.fromkeys(("data", "idle"), ("daily", world["time"], "Succeeded")))
-    retry(lambda: host_node.load_images(h.binary, h.kubeconfig("node1"), h.dir))
+    retry(h.load_images)
     shop.start("idle", "idle")
     same((until(lambda: shop.run("data", "cat /tmp/first")), shop.run("idle", "cat /v/version")), ("1\n", "1\n"))
 

@@ -9,8 +9,8 @@ from typing import Any
 
 import hosts
 import pages
+from beds import wait_kubelets
 from control import KEELSON, expect
-from host_node import wait_kubelets
 from page import Page
 from waiting import retry, until
 
@@ -35,7 +35,7 @@ class Shop(hosts.Hosts):
         shutil.copy(KEELSON, self.binary)
         self.shell = pages.Shell(self.dir)
 
-    def start(self, name: str, wait: bool = True) -> None:
+    def start(self, name: str = "node1", wait: bool = True) -> None:
         if wait or name in self.controls:  # up() leaves the fourth machine off
             super().start(name, wait)
 

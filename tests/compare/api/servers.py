@@ -136,12 +136,12 @@ def keelson(*flags):
     plane = control.Control("--disable", "controllers,scheduler,dns,ingress,local-storage,metrics-api", *flags)
     try:
         plane.launch()
-        yield Server("keelson", plane.port, until(plane.tls)).prepare(plane.process, plane.log.name)
+        yield Server("keelson", plane.port, until(plane.tls)).prepare(plane.process, plane.log_path())
     except OSError:
-        print(Path(plane.log.name).read_text()[-4000:], file=sys.stderr)
+        print(plane.console()[-4000:], file=sys.stderr)
         raise
     finally:
-        plane.discard()
+        plane.down()
 
 
 @contextlib.contextmanager

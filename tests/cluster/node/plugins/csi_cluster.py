@@ -74,14 +74,14 @@ class Cluster(hosts.Hosts):
         self.create(pods.pod(name, f"trap exit TERM; {script} && sleep 10000 & wait", source, terminationGracePeriodSeconds=1, **options))
         return str(self.get("Pod", name)["metadata"]["uid"])
 
-    def is_running(self, name: str) -> bool:
+    def pod_is_running(self, name: str) -> bool:
         status = self.get("Pod", name)["status"].get("containerStatuses", [{}])[0]
         return "running" in status.get("state", {}) and status["restartCount"] == 0
 
     def wait_running(self, *names: str) -> None:
         for name in names:
             try:
-                until(lambda: self.is_running(name))
+                until(lambda: self.pod_is_running(name))
             except AssertionError:
                 raise AssertionError(f"{name} does not run: {self.events(name)}") from None
 

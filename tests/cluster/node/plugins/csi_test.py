@@ -286,7 +286,7 @@ def restarts_keep_mounts_and_release_those_of_force_deleted_pods(h: Cluster) -> 
     h.resume("node2")
     until(lambda: not dropped.attached and not device.attached)
     until(lambda: succeeded(h.disk, kept), lambda calls: calls == [ATTACH, STAGE, PUBLISH, STAGE, PUBLISH])
-    same((content(dropped), h.is_running("kept"), h.in_use()), ("kept\n", True, [f"kubernetes.io/csi/{h.disk.name}^vol-kept"]))
+    same((content(dropped), h.pod_is_running("kept"), h.in_use()), ("kept\n", True, [f"kubernetes.io/csi/{h.disk.name}^vol-kept"]))
 
 
 def a_reboot_with_an_old_and_a_new_pod_stages_again_120853(h: Cluster) -> None:

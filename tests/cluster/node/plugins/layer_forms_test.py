@@ -12,7 +12,7 @@ import tarfile
 from typing import Any, Callable
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "lib"))
-import host_node  # noqa: E402
+import beds  # noqa: E402
 import hosts  # noqa: E402
 import layers  # noqa: E402
 import pods  # noqa: E402
@@ -92,7 +92,7 @@ def estargz(tar: bytes) -> bytes:
 
 def compression_and_media_types(h: Node) -> None:
     h.up()
-    host_node.wait_kubelets(h.api())
+    beds.wait_kubelets(h.api())
     forms: dict[str, tuple[Callable[[bytes], bytes], str]] = {
         "chunked": (lambda t: zstd(t[:512]) + zstd(t[512:]) + skippable(b"index") + skippable(bytes(64)), OCI + "v1.tar+zstd"),
         "docker-zstd": (zstd, DOCKER + "diff.tar.zstd"),
