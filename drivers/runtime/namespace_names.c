@@ -6,7 +6,7 @@
 #include "kernel-glue/abi/path.h"
 #include "lib/base/log.h"
 
-/* Links of `pods.networks` end only with their namespace. After a rollback to release 0.2.0, a name
+/* Links of `pods.networks` end only with their namespace. After a rollback to release 0.1.0, a name
  * would keep them and their addresses on the LAN when the pod is gone. */
 static bool gets_name(const struct sandbox *p)
 {

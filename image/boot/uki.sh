@@ -77,7 +77,5 @@ uki_check_size() {
     if [ "$uki_bytes" -gt $((arch_uki_mib << 20)) ]; then
         echo "$0: the kernel image has $uki_bytes bytes, and installed nodes accept $arch_uki_mib MiB. Use fewer MODULES or MICROCODE" >&2
         exit 1
-    elif [ "$ARCH" = amd64 ] && [ "$uki_bytes" -gt $((30 << 20)) ]; then
-        echo "$0: warning: the kernel image exceeds 30 MiB, so nodes that run 0.2.0 must upgrade to a smaller release first" >&2
     fi
 }

@@ -49,11 +49,9 @@ def archive_of(n: slots.Node, mkrelease: Path, build: Path) -> tuple[Path, str]:
 
 
 def each_release(n: slots.Node) -> None:
-    """0.2.0 is sent neither a large release nor this build, which it reaches through 0.3.0"""
+    """0.2.0 is not sent this build, which it reaches through 0.3.0"""
     n.boot()
     same(n.disk.partitions()["KEELSON-ESP"]["size"] * 512, 34 * MIB)
-    large = n.releases.make_small("0.3.1", edit=lambda m, _: m["kernel"].update(size=31 * MIB))
-    assert re.search("nothing was uploaded.*first upgrade to a smaller", keelson(n, "upgrade", "start", large, status=1))
     archive, version = archive_of(n, releases.TOP / "image/release/mkrelease", releases.BUILD)
     assert re.search("nothing was uploaded.*more than one minor version", keelson(n, "upgrade", "start", archive, status=1))
     between = release_build("0.3.0").resolve()

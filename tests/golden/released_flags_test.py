@@ -118,7 +118,7 @@ def no_command_flag_or_key_is_removed(_: str) -> None:
 
 def new_keys_wait_for_the_stored_format(_):
     released = {line for path in RELEASES.iterdir() for line in path.read_text().splitlines()}
-    listed = re.findall(r'\{"(\S+)", .format = \d+\}', Path(TOP, "core/machine/config/config_format.c").read_text())
+    listed = re.findall(r'\{"(\S+)", GATE_\w+(?:, NULL)?\},', Path(TOP, "core/machine/config/config_format.c").read_text())
     missing = [line for line in interface() - released
                if line.startswith("key ") and not any(f"{line}.".startswith(f"key {path}.") for path in listed)]
     expect(not missing, f"add to core/machine/config/config_format.c: {missing}")

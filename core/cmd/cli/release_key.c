@@ -74,7 +74,8 @@ static struct str effective_keys(const struct json *machine)
     return STR("");
 }
 
-struct json *release_keys_of_machine(struct arena *a, const struct json *machine)
+/* The list releases.keys of a NodeMachine's effective configuration. NULL: none, or too long. */
+static struct json *release_keys_of_machine(struct arena *a, const struct json *machine)
 {
     struct json *keys;
     return json_parse(a, effective_keys(machine), NULL, &keys, NULL) == 0 &&

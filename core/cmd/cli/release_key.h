@@ -20,8 +20,6 @@ struct release_key {
  * encrypted key, causes a warning and leaves path and public_pem empty. */
 int release_key_set_up(struct release_key *key, const char *given, const char *dir,
                        struct err *err) MUST_CHECK;
-/* The list releases.keys of a NodeMachine's effective configuration. NULL: none, or too long. */
-struct json *release_keys_of_machine(struct arena *a, const struct json *machine);
 /* Gives a joining node's configuration the control plane's releases.keys, unless it has its own.
  * Prints a warning if they cannot be read. */
 void release_keys_inherit(struct session *s, struct json *config);

@@ -34,9 +34,8 @@ struct release_claims {
 /* Reads a release archive to its end, and returns what it claims to be. The nodes verify it. */
 int release_file_read(struct arena *a, int fd, struct release_claims *ret_file,
                       struct err *err) MUST_CHECK;
-/* Fails if the node would refuse the release for its signature, size or version, and prints a
- * warning if it may. all_machines: the list of NodeMachines. */
-int release_check_node(struct arena *a, const struct release_signed *r, const struct json *machine,
-                       const struct json *all_machines, struct err *err) MUST_CHECK;
+/* Fails if the node would refuse the release for its signature, size or version. */
+int release_check_node(const struct release_signed *r, const struct json *machine,
+                       struct err *err) MUST_CHECK;
 
 #endif

@@ -32,9 +32,8 @@ struct upgrade {
     const char *image; /* or NULL */
     struct file files[RELEASE_FILES_MAX];
     size_t file_count;
-    struct json *nodes;        /* the list of the selected ones */
-    struct json *machines;     /* of the selected appliances */
-    struct json *all_machines; /* the list */
+    struct json *nodes;    /* the list of the selected ones */
+    struct json *machines; /* of the selected appliances */
     struct json *object;
     bool maybe_created;
 };
@@ -169,7 +168,6 @@ static int find_machines(struct session *s, struct upgrade *u, struct err *err)
     if (rc < 0 || (rc = session_get(s, MACHINE_API "/nodemachines", &machines, err)) < 0)
         return rc;
     u->nodes = nodes;
-    u->all_machines = machines;
     u->machines = json_new(s->arena, JSON_ARRAY);
     for (const struct json *n = json_first(json_get(nodes, "items")); n; n = n->next) {
         const struct json *machine = list_find(machines, object_name(n));
@@ -211,8 +209,7 @@ static int check_files(struct upgrade *u, struct err *err)
     return 0;
 }
 
-static int check_node(struct session *s, struct upgrade *u, const struct json *machine,
-                      struct err *err)
+static int check_node(struct upgrade *u, const struct json *machine, struct err *err)
 {
     const char *architecture = architecture_of(u, machine);
     const struct file *f = file_for(u, architecture);
@@ -222,7 +219,7 @@ static int check_node(struct session *s, struct upgrade *u, const struct json *m
         const struct release_signed *r = &f->claims.manifests[i];
         if (cstr_eq(r->manifest.architecture, architecture) &&
             cstr_eq(r->manifest.version, u->version))
-            return release_check_node(s->arena, r, machine, u->all_machines, err);
+            return release_check_node(r, machine, err);
     }
     if (f->claims.manifest_count >= f->claims.architecture_count)
         return err_set(err, E_INVALID, "%s has no manifest of release %s for the architecture %s",
@@ -357,7 +354,7 @@ static int prepare(struct session *s, struct upgrade *u, const char **ret_replac
         (rc = check_files(u, err)) < 0 || (rc = make_object(s->arena, u, err)) < 0)
         return rc;
     for (const struct json *m = json_first(u->machines); m; m = m->next)
-        if ((rc = check_node(s, u, m, err)) < 0)
+        if ((rc = check_node(u, m, err)) < 0)
             return rc;
     const struct session_request dry_run = {
         .method = "POST", .path = UPGRADES "?dryRun=All", .object = u->object};

@@ -9,6 +9,7 @@
 #include "lib/ipc/role_exit.h"
 #include "lib/port/secret_dir.h"
 #include "lib/port/secret_file.h"
+#include "lib/release/format_gate.h"
 
 /* The process keeps only the key of its own files. */
 static int protect(struct role_secrets *s, struct err *err)
@@ -25,7 +26,7 @@ static int protect(struct role_secrets *s, struct err *err)
         secret_dir_encrypt(s->dir_fd, OFFLINE_DIR, &why) < 0)
         log_err("cannot encrypt the keys in %s/; the next start tries again: %s", role->dir,
                 why.text);
-    if (s->env->start.stored_format >= SECRET_FILE_FORMAT) {
+    if (format_allows(s->env->start.stored_format, GATE_SECRET_FILES)) {
         close(s->dir_fd);
         s->dir_fd = -1;
     }
@@ -51,7 +52,7 @@ int role_secrets_init(struct role_secrets *s, struct role_env *env, struct err *
     if (env->role != ROLE_CONTROL && dir_fd >= 0 &&
         (s->dir_fd = fcntl(dir_fd, F_DUPFD_CLOEXEC, 3)) < 0)
         return err_set_errno(err, "the directory of %s", role_get(env->role)->name);
-    if (env->start.stored_format < SECRET_FILE_FORMAT)
+    if (!format_allows(env->start.stored_format, GATE_SECRET_FILES))
         env->key_hook = (struct role_env_hook){format_raised, s};
     return protect(s, err);
 }

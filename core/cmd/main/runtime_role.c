@@ -9,6 +9,7 @@
 #include "drivers/plugin/plugin_host.h"
 #include "drivers/rules/dns_port.h"
 #include "drivers/runtime/engine.h"
+#include "lib/release/format_gate.h"
 #include "node/image_store/images.h"
 #include "machine/init/settings_review.h"
 #include "lib/ipc/machine_report.h"
@@ -142,7 +143,7 @@ static int start(struct runtime_role *r, struct err *err)
                                     .images = &image_ops, .images_self = r->images, .plugins = &r->plugins, .show_on_host = true,
                                     .settings = env->settings, .services = env->start.cluster.services,
                                     .host_features = host_features_at_start(env->start.appliance, env->start.with_control),
-                                    .specs_on_disk = env->start.stored_format < SECRET_FILE_FORMAT};
+                                    .specs_on_disk = !format_allows(env->start.stored_format, GATE_SECRET_FILES)};
     engine.api_fd = role_env_socket(env, ROLE_SOCKET_API_FILTER);
     engine.api_listen = engine.api_fd < 0 ? NULL : &env->start.listen;
     rc = engine_open(&engine, &r->engine, err);
@@ -161,7 +162,7 @@ int runtime_role_run(struct role_env *env, struct err *err)
     if (rc == 0) {
         role_env_on_link(env, ROLE_NODE, linked, &r);
         role_env_on_addrs(env, addrs_changed, &r);
-        if (env->start.stored_format < SECRET_FILE_FORMAT)
+        if (!format_allows(env->start.stored_format, GATE_SECRET_FILES))
             env->format_hook = (struct role_env_hook){format_raised, &r};
         role_env_ready(env);
         rc = role_env_loop(env, err);

@@ -10,7 +10,8 @@ enum { KEEP = 5, MAX_DISK_PERCENT = 10, RECHECK_MS = 1000 };
 
 bool default_backup_is_pending(struct store *store)
 {
-    return store_format_is_initial(store) && store_format(store) >= BACKUP_COMPRESSED_FORMAT &&
+    return store_format_is_initial(store) &&
+           format_allows(store_format(store), GATE_DEFAULT_BACKUP) &&
            !store_get(store, STR(CREATED_KEY));
 }
 

@@ -45,7 +45,7 @@ struct pass {
     const struct json *spec, *status, *members;
     struct backup_record record;
     bool leading, has_holders, scheduled;
-    bool old_leader;         /* of release 0.3.0, which lets nobody copy or record a file */
+    bool old_leader;         /* of release 0.1.0, which lets nobody copy or record a file */
     int64_t create_revision; /* 0: the Backup is older than the last restore */
     int64_t now_ms, wake_ms; /* monotonic */
     int64_t due_s;           /* the time of the file that is to be written; 0: none */
@@ -457,7 +457,7 @@ static int begin_pass(struct pass *x, const struct object *object)
     x->status = json_object_at(x->a, x->object, "status");
     x->members = problem_reports_members(x->b->o.api, x->a);
     x->leading = store_leading(x->b->o.store);
-    x->has_holders = store_format(x->b->o.store) >= BACKUP_RECORD_FORMAT;
+    x->has_holders = format_allows(store_format(x->b->o.store), GATE_BACKUP_HOLDERS);
     x->scheduled = json_path_str(x->spec, "schedule").n > 0;
     x->create_revision = create_revision(x);
     x->now_ms = loop_now_ms(x->b->loop);

@@ -9,15 +9,13 @@
  *     listed until it would have been deleted, so that its name is not used again.
  *
  * Before stored format 4 there are neither digests nor holders, and any file of the name counts:
- * release 0.3.0 wrote one on each member. Such a file gets its digest once all members hold one.
+ * up to 0.3.0, each member wrote its own. Such a file gets its digest once all members hold one.
  */
 #ifndef BACKUP_RECORD_H
 #define BACKUP_RECORD_H
 
 #include "controlplane/backup/backup_dir.h"
 #include "lib/codec/json.h"
-
-enum { BACKUP_RECORD_FORMAT = 4 };
 
 struct backup_entry {
     struct backup_file file;        /* as recorded; sha256 may be empty */
@@ -42,7 +40,7 @@ struct backup_record_input {
     const char *node_name;
     const struct json *members; /* as from problem_reports_members */
     bool prune;                 /* holders that are not among the members */
-    bool has_holders;           /* the stored format is at least BACKUP_RECORD_FORMAT */
+    bool has_holders;           /* the stored format allows GATE_BACKUP_HOLDERS */
     int64_t store_revision;
     int64_t create_revision; /* of the Backup; 0: unknown */
     uint64_t max_bytes;      /* this member's share; 0: no limit */

@@ -38,6 +38,12 @@ struct ctl {
     struct graph *graph; /* of all resources (objects/graph.h), or NULL */
 };
 
+/* The cluster's stored format, for format_allows. Without a store, it allows everything. */
+static inline uint32_t ctl_format(const struct ctl *c)
+{
+    return c->format.current ? c->format.current(c->format.ctx) : UINT32_MAX;
+}
+
 /* One controller at work. Its file embeds this as the first member. */
 struct ctl_unit {
     struct list link;

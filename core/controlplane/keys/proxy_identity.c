@@ -7,7 +7,7 @@ static void update_trust(void *ctx, const struct store_event *e)
 {
     const struct proxy_identity *p = ctx;
     (void)e;
-    if (store_format(p->store) < PROXY_CA_FORMAT)
+    if (!format_allows(store_format(p->store), GATE_PROXY_CA))
         keys_client_set_proxy_trust(p->keys, KEYS_PROXY_TRUST_CLUSTER_CA);
     else if (store_format_is_initial(p->store))
         keys_client_set_proxy_trust(p->keys, KEYS_PROXY_TRUST_OWN_CA);

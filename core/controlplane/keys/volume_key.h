@@ -20,7 +20,7 @@
 #define VOLUME_KEY_FILE ".volume-key"
 #define VOLUME_KEY_COPY ".volume-key-copy"
 
-enum { VOLUME_KEY_BYTES = 64, VOLUME_KEY_FORMAT = 4 }; /* lib/port/stored_format.h */
+enum { VOLUME_KEY_BYTES = 64 };
 
 struct volume_key_secrets {
     const uint8_t *node_keys[2]; /* of DISK_KEY_BYTES; may be NULL */

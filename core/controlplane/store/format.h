@@ -1,15 +1,12 @@
 /* The cluster's stored format number, kept in the store under a key that the API does not serve.
- * See lib/port/stored_format.h. Each replica takes a snapshot when it changes, because a release
+ * See lib/release/format_gate.h. Each replica takes a snapshot when it changes, because a release
  * checks it at startup, when a member of a cluster has not applied its log yet. */
 #ifndef STORE_FORMAT_H
 #define STORE_FORMAT_H
 
 #include "controlplane/store/store.h"
 #include "lib/port/stored_format.h"
-
-enum {
-    PROXY_CA_FORMAT = 4
-}; /* from which on the front proxy CA is published (controlplane/keys/proxy_ca.h) */
+#include "lib/release/format_gate.h"
 
 /* 1 until it is raised. */
 uint32_t store_format(struct store *s);

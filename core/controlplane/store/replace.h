@@ -5,7 +5,7 @@
  * is in snapshots, but not in backups or in the quota. One command then puts REPLACE_COMMIT, whose
  * value is "REVISION\nPREFIX\nPREFIX...". Its result is a state that has the current values with
  * those prefixes and all staged ones, the latter with a revision above both REVISION and the
- * store's. The area and the history are gone. Needs stored format REPLACE_FORMAT.
+ * store's. The area and the history are gone. Needs GATE_RESTORE_IN_PLACE.
  *
  * Watches cannot follow that. A replica that has any stops applying at the command, writes the new
  * state as its snapshot, and must then be opened again.
@@ -19,8 +19,6 @@
 #define REPLACE_AREA_END "S"
 #define REPLACE_STAGED   "Rk"
 #define REPLACE_COMMIT   "Rx"
-
-enum { REPLACE_FORMAT = 3 };
 
 static inline bool replace_is_in_area(struct str key)
 {

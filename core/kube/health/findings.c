@@ -5,7 +5,6 @@
 
 #include "lib/base/str_buffer.h"
 #include "lib/codec/time.h"
-#include "lib/release/version.h"
 
 static bool is_acknowledged(const struct json *item)
 {
@@ -120,14 +119,6 @@ void health_findings_merge(struct arena *a, struct json *list, const struct json
 
 /* ---- the report ---- */
 
-/* After a rollback the list stays in the status, and nothing could acknowledge it. */
-static bool runs_release_without_findings(const struct json *machine)
-{
-    struct release_version v;
-    return release_version_parse(json_path_str(machine, "version"), &v, NULL) == 0 &&
-           v.major == 0 && v.minor < 4;
-}
-
 static bool warns_of_present_disk(const struct json *item, const struct json *machine)
 {
     const struct str source = json_path_str(item, "source");
@@ -156,7 +147,7 @@ void health_findings_check(struct health_report *r, const struct json *node,
 {
     const char *name = json_path_cstr(node, "metadata.name");
     const struct json *first = json_first(json_get(machine, "findings"));
-    if (!first || runs_release_without_findings(machine))
+    if (!first)
         return;
     unsigned left = FINDINGS_MAX;
     for (const struct json *item = first; item && left; item = item->next, left--) {

@@ -54,7 +54,7 @@ bool health_node_renews(const struct json *node, const char *type)
     return heartbeat_ms(node, "Ready") - heartbeat_ms(node, type) < SAME_REPORT_MS;
 }
 
-/* After a rollback to release 0.2.0, the kubelet neither renews nor clears the conditions that
+/* After a fallback to release 0.1.0, the kubelet neither renews nor clears the conditions that
  * it does not know. */
 static bool has_condition(const struct json *node, const char *type)
 {

@@ -16,7 +16,6 @@ struct configuration_fault {
 struct configuration_traits {
     bool has_secrets;
     bool addressing; /* it can make a node unreachable */
-    uint32_t format; /* the stored format that it needs; if not 0, the fault says why */
 };
 
 /* Layers are arrays of {name, config}, in ascending precedence. */
@@ -24,8 +23,8 @@ struct configuration_traits {
 enum { CONFIGURATION_REBOOTS = 1 };
 
 struct configuration_rules {
-    /* Validates one layer. -E_INVALID, -E_NOMEM. */
-    int (*check)(struct arena *a, const struct json *config, bool cluster_wide,
+    /* Validates one layer, for the cluster's stored format. -E_INVALID, -E_FORBIDDEN, -E_NOMEM. */
+    int (*check)(struct arena *a, const struct json *config, bool cluster_wide, uint32_t format,
                  const struct cluster_net *cluster, struct configuration_traits *ret_traits,
                  struct configuration_fault *fault);
     /* Removes the secrets that only control plane nodes use. True if there were any. */

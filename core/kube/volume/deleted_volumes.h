@@ -18,8 +18,6 @@
 #define STORAGE_KEEP_DELETED    "machine.keelson.dev/keep-deleted"
 #define STORAGE_DELETED_VOLUMES "machine.keelson.dev/deleted-volumes"
 
-enum { STORAGE_KEEP_DELETED_FORMAT = 4 }; /* lib/port/stored_format.h */
-
 /* Of a StorageClass or a PersistentVolume. */
 bool storage_keeps_deleted(const struct json *object);
 /* A Node's annotation as a tree in the arena. NULL: it has none, or a malformed one. */

@@ -14,8 +14,6 @@
  * `locked` names some volumes, and is absent if none is locked. */
 #define STORAGE_ENCRYPTION_PROBLEMS "machine.keelson.dev/volume-key-problems"
 
-enum { STORAGE_ENCRYPTED_FORMAT = 4 }; /* lib/port/stored_format.h */
-
 bool storage_is_encrypted(const struct json *volume);
 /* That annotation as a tree in the arena. NULL: the Node has none, or a malformed one. */
 const struct json *storage_encryption_problems(struct arena *a, const struct json *node);

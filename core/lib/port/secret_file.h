@@ -17,7 +17,6 @@
 #include "lib/port/crypto.h"
 
 enum { SECRET_FILE_MAX_BYTES = 2 * 1024 * 1024, DISK_KEY_BYTES = AEAD_KEY_BYTES };
-enum { SECRET_FILE_FORMAT = 2 }; /* the stored format from which on processes get the key */
 
 /* As file_read. -E_PERM: it is encrypted, and this process has no key for it. -E_CORRUPT: it is
  * damaged or from another node. Neither means that the file is absent: do not replace it. */

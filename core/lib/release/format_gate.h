@@ -31,44 +31,52 @@
 
 /* clang-format off */
 #define FORMAT_GATES(X) \
-    /* A node encrypts its secret files and backups, and keeps containers' config.json in memory. */ \
+    /* A node encrypts its secret files and backups, and keeps config.json in memory. */ \
     X(SECRET_FILES, 2, OLD_DATA, "") \
+    /* A node that has not stored the cluster's CIDRs learns them, and assumes no defaults. */ \
+    X(CLUSTER_NETWORK, 2, OLD_DATA, "") \
     /* Zeros may follow the last block of a snapshot. */ \
     X(PADDED_SNAPSHOTS, 2, OLD_DATA, "") \
     /* Members no longer publish their service account keys in entries of their own. */ \
-    X(SHARED_SIGNING_KEYS, 2, OLD_RELEASE, "") \
+    X(SHARED_SIGNING_KEYS, 2, OLD_RELEASE, "old_members_can_read_the_own_key") \
     /* Kubelets renew tokens on request, so a revoked signing key has a short grace period. */ \
-    X(TOKEN_RENEWAL, 2, OLD_RELEASE, "") \
+    X(TOKEN_RENEWAL, 2, OLD_RELEASE, "old_kubelets_have_an_hour_to_renew_tokens") \
     /* A Service may hold more than 60 addresses and node ports. */ \
-    X(MANY_NODE_PORTS, 2, OLD_RELEASE, "") \
+    X(MANY_NODE_PORTS, 2, OLD_RELEASE, \
+      "a_service_has_a_thousand_node_ports_once_no_node_can_roll_back") \
     /* The matchLabelKeys of a spread constraint are merged into its selector. */ \
-    X(MERGED_SPREAD_KEYS, 2, OLD_RELEASE, "") \
+    X(MERGED_SPREAD_KEYS, 2, OLD_RELEASE, "spread_keys_are_not_merged") \
     /* The cluster's CA may be rotated. */ \
-    X(CA_ROTATION, 2, OLD_RELEASE, "") \
+    X(CA_ROTATION, 2, OLD_RELEASE, "the_ca_is_not_rotated") \
     /* A new cluster gets a scheduled Backup. */ \
     X(DEFAULT_BACKUP, 3, OLD_DATA, "") \
     /* Backups are compressed. */ \
-    X(COMPRESSED_BACKUPS, 3, OLD_RELEASE, "") \
+    X(COMPRESSED_BACKUPS, 3, OLD_RELEASE, \
+      "backups_are_compressed_only_once_no_member_can_roll_back") \
     /* A Backup may have encryptAtRest and maxDiskPercent. */ \
-    X(BACKUP_DISK_FIELDS, 3, OLD_RELEASE, "") \
+    X(BACKUP_DISK_FIELDS, 3, OLD_RELEASE, \
+      "backups_are_compressed_only_once_no_member_can_roll_back") \
     /* The store's log may have the command that restores a backup in place. */ \
-    X(RESTORE_IN_PLACE, 3, OLD_RELEASE, "") \
+    X(RESTORE_IN_PLACE, 3, OLD_RELEASE, "the_format_and_the_cluster_are_checked") \
     /* Extension API servers are told to trust the front proxy's own CA, not the cluster's. */ \
-    X(PROXY_CA, 4, OLD_INTERFACE, "") \
+    X(PROXY_CA, 4, OLD_RELEASE, "a_backup_of_the_last_release_starts_with_the_cluster_ca") \
     /* A Backup's status has the digest and the holders of each file. */ \
-    X(BACKUP_HOLDERS, 4, OLD_RELEASE, "") \
+    X(BACKUP_HOLDERS, 4, OLD_RELEASE, "backups_have_no_holders") \
     /* Regular expressions may have Unicode classes. */ \
-    X(UNICODE_CLASSES, 4, OLD_RELEASE, "") \
+    X(UNICODE_CLASSES, 4, OLD_RELEASE, "refuses_what_the_last_release_mishandles") \
     /* Route sets may be packed, and have Unicode classes. */ \
-    X(PACKED_ROUTES, 4, OLD_RELEASE, "") \
+    X(PACKED_ROUTES, 4, OLD_RELEASE, "routes_have_no_unicode_classes") \
     /* A StorageClass may keep deleted volumes. */ \
-    X(DELETED_VOLUMES, 4, OLD_RELEASE, "") \
+    X(DELETED_VOLUMES, 4, OLD_RELEASE, \
+      "backups_are_compressed_only_once_no_member_can_roll_back") \
     /* Local volumes may be encrypted. */ \
-    X(ENCRYPTED_VOLUMES, 4, OLD_RELEASE, "") \
+    X(ENCRYPTED_VOLUMES, 4, OLD_RELEASE, "a_volume_is_encrypted_as_requested_or_not_created") \
     /* Local volumes may be cloned. */ \
-    X(VOLUME_CLONES, 4, OLD_RELEASE, "") \
-    /* A Backup may include volumes. */ \
-    X(VOLUME_BACKUPS, 4, OLD_RELEASE, "")
+    X(VOLUME_CLONES, 4, OLD_RELEASE, "a_clone_waits_for_its_stored_format") \
+    /* A Backup may include volumes, and a VolumeRestore may be created. */ \
+    X(VOLUME_BACKUPS, 4, OLD_RELEASE, "volume_backups_are_refused") \
+    /* Notifiers may be created. */ \
+    X(NOTIFIERS, 4, OLD_RELEASE, "notifiers_are_refused")
 /* clang-format on */
 
 enum format_gate {
@@ -86,7 +94,7 @@ static inline uint32_t format_of_gate(enum format_gate gate)
     return formats[gate];
 }
 
-static inline bool format_allows(uint64_t format, enum format_gate gate)
+static inline bool format_allows(int64_t format, enum format_gate gate)
 {
     return format >= format_of_gate(gate);
 }

@@ -37,8 +37,7 @@
 enum {
     RELEASE_MAX_BYTES = 512 << 20,             /* of the archive or the layer */
     RELEASE_KERNEL_AMD64_MAX_BYTES = 46 << 20, /* two fit the smallest ESP and KEELSON-BOOT */
-    RELEASE_KERNEL_AMD64_FORMER_MAX_BYTES = 30 << 20, /* what release 0.2.0 accepts */
-    RELEASE_KERNEL_ARM64_MAX_BYTES = 60 << 20,        /* its kernel is not compressed */
+    RELEASE_KERNEL_ARM64_MAX_BYTES = 60 << 20, /* its kernel is not compressed */
     RELEASE_KERNEL_MAX_BYTES =
         ARCH_IS_ARM64 ? RELEASE_KERNEL_ARM64_MAX_BYTES : RELEASE_KERNEL_AMD64_MAX_BYTES,
     RELEASE_SYSTEM_MAX_BYTES = 480 << 20,

@@ -36,7 +36,6 @@ struct configuration {
     const struct machine_agent_options *options;
     struct arena arena;   /* of `running` */
     struct json *running; /* the result of OPERATION_CONFIGURATION_STATUS; NULL: not known */
-    int64_t stored_format;
     bool operating, adopted;
     struct client_call *call;
     int64_t not_before_ms;
@@ -514,17 +513,6 @@ static void report(struct configuration *c)
         machine_agent_set_status(c->agent, "configuration", status);
 }
 
-/* The status has more members in a newer stored format. */
-static void notice_format(struct configuration *c, const struct json *machine)
-{
-    const int64_t format = json_path_i64(machine, "status.encryption.storedFormat", 0);
-    if (in_progress(c) || format == c->stored_format)
-        return;
-    c->stored_format = format;
-    if (format && !json_get(c->running, "file"))
-        c->running = NULL;
-}
-
 static void sync_configuration(void *self, const struct json *machine, const struct json *node)
 {
     struct configuration *c = self;
@@ -535,7 +523,6 @@ static void sync_configuration(void *self, const struct json *machine, const str
         adopt(c, spec, status);
     if (c->operating || c->call)
         return;
-    notice_format(c, machine);
     if (pause_ms > 0)
         machine_agent_wake(c->agent, pause_ms);
     else if (c->running)

@@ -12,6 +12,7 @@
 #include "lib/base/limits.h"
 #include "lib/base/str_buffer.h"
 #include "lib/port/secret_file.h"
+#include "lib/release/format_gate.h"
 #include "lib/release/version.h"
 #include "machine/agent/parts.h"
 #include "machine/agent/status_writer.h"
@@ -125,7 +126,7 @@ static void got_cluster_format(void *ctx, const struct client_reply *r)
     if (r->rc == 0 && json_parse(&a, r->body, &json_options_trusted, &body, NULL) == 0 &&
         json_path_i64(body, "storedFormat", 1) >= RELEASE_FORMAT_WRITES)
         operate(e, OPERATION_RAISE_FORMAT, raised);
-    else if (json_path_i64(e->status, "storedFormat", 0) >= SECRET_FILE_FORMAT)
+    else if (format_allows(json_path_i64(e->status, "storedFormat", 0), GATE_SECRET_FILES))
         wait_for(e, "");
     else
         wait_for(e, "secrets stay in clear text until all control plane nodes run this release");
@@ -195,7 +196,7 @@ static void sync_encryption(void *self, const struct json *machine, const struct
         machine_agent_wake(e->agent, e->not_before_ms - now_ms(e));
     else if (!e->status || e->refresh_ms <= now_ms(e))
         operate(e, OPERATION_ENCRYPTION_STATUS, got_status);
-    else if (e->removal_due && format >= SECRET_FILE_FORMAT)
+    else if (e->removal_due && format_allows(format, GATE_SECRET_FILES))
         operate(e, OPERATION_REMOVE_BOOT_SECRETS, removed);
     else if (format < RELEASE_FORMAT_WRITES)
         get_cluster_format(e);

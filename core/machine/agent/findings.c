@@ -8,7 +8,6 @@
 
 #define RECORD "findings.json"
 
-enum { FINDINGS_FORMAT = 4 };
 enum { RECORD_MAX_BYTES = 1024 * 1024, ALL_SCANS = (1 << FINDINGS_SCAN__COUNT) - 1 };
 
 static int64_t now_ms(const struct findings *f)
@@ -64,8 +63,7 @@ static bool commit(struct findings *f, struct arena *a, const struct json *list)
     buf_done(&f->list);
     f->list = text;
     if (f->merged)
-        machine_agent_set_status(f->agent, "findings",
-                                 json_count(list) && !f->withheld ? list : NULL);
+        machine_agent_set_status(f->agent, "findings", json_count(list) ? list : NULL);
     if (changed) {
         machine_agent_wake(f->agent, 0); /* for the screen */
         save(f, f->unsaved);
@@ -209,8 +207,6 @@ void findings_sync(struct findings *f, const struct json *machine)
 {
     const struct json *stored = json_path(machine, "status.findings");
     const bool merges = !f->merged;
-    f->withheld =
-        json_path_i64(machine, "status.encryption.storedFormat", FINDINGS_FORMAT) < FINDINGS_FORMAT;
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     struct json *list = parse_list(f, &a);

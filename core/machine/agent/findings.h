@@ -19,7 +19,6 @@ struct findings {
     struct buf list; /* as JSON */
     bool merged;     /* with the API's copy, which is not overwritten before */
     bool unsaved;
-    bool withheld;          /* from the API, whose stored format is too old for it */
     struct map fixed_disks; /* the names whose latest disk was neither removable nor remote */
     unsigned due;           /* 1 << findings_scan */
     unsigned failing;       /* the same */

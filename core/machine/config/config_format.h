@@ -1,17 +1,23 @@
-/* Which keys and values need a stored format (lib/port/stored_format.h), because an earlier release
- * refuses a configuration that has them. A new key or enumerated value gets a row in the table. */
+/* The keys and values that wait for a stored format (lib/release/format_gate.h), because the
+ * previous release refuses a configuration that has them. */
 #ifndef CONFIG_CONFIG_FORMAT_H
 #define CONFIG_CONFIG_FORMAT_H
 
 #include "lib/codec/json.h"
+#include "lib/release/format_gate.h"
 
-struct config_format_need {
-    uint32_t format; /* 0: any */
-    const struct json *value;
-    const char *what; /* "this key" */
+struct config_addition {
+    const char *path; /* as in the table of keys; NULL ends a list */
+    enum format_gate gate;
+    const char *value; /* NULL: any */
 };
 
-/* The part of a valid layer, as it was written, that needs the highest format. */
-struct config_format_need config_format_needed(const struct json *layer);
+extern const struct config_addition config_additions[];
+
+/* The first of the additions that a valid layer has and that the format does not allow, or NULL.
+ * *ret_value is that part of the layer, as it was written. */
+const struct config_addition *config_format_find_refused(const struct config_addition *additions,
+                                                         const struct json *layer, uint32_t format,
+                                                         const struct json **ret_value);
 
 #endif

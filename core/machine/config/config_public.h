@@ -5,8 +5,6 @@
 
 #include "lib/codec/json.h"
 
-enum { CONFIG_PUBLIC_FORMAT = 4 }; /* the stored format from which on a node reports it */
-
 /* The normalized tree, which may be NULL, as JSON in the arena. Credentials are CONFIG_REDACTED,
  * and so is all of a hidden key that is not known to have public parts. */
 struct str config_public_text(struct arena *a, const struct json *file);

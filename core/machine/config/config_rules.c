@@ -51,7 +51,7 @@ static void refuse_redacted(void *ctx, const char *path)
                                     "give the value itself");
 }
 
-static int check(struct arena *a, const struct json *config, bool cluster_wide,
+static int check(struct arena *a, const struct json *config, bool cluster_wide, uint32_t format,
                  const struct cluster_net *cluster, struct configuration_traits *ret_traits,
                  struct configuration_fault *fault)
 {
@@ -100,14 +100,15 @@ static int check(struct arena *a, const struct json *config, bool cluster_wide,
                        "must be the same on all nodes; set it in a NodeConfiguration that has "
                        "neither nodeSelector nor nodeName");
     }
-    const struct config_format_need need = config_format_needed(config);
-    traits.format = need.format;
-    if (need.format) {
-        config_fault_locate(fault, config, need.value);
-        err_set(&fault->problem, E_FORBIDDEN,
-                "nodes may still run or roll back to a release that refuses %s; finish the upgrade "
-                "first",
-                need.what);
+    const struct json *refused;
+    const struct config_addition *added =
+        config_format_find_refused(config_additions, config, format, &refused);
+    if (added) {
+        config_fault_locate(fault, config, refused);
+        return err_set(&fault->problem, E_FORBIDDEN,
+                       "nodes may still run or roll back to a release that refuses this %s; finish "
+                       "the upgrade first",
+                       added->value ? "value" : "key");
     }
     *ret_traits = traits;
     return 0;

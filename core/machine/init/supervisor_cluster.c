@@ -6,6 +6,7 @@
 #include "lib/base/str_buffer.h"
 #include "lib/port/dns_socket.h"
 #include "lib/port/file.h"
+#include "lib/release/format_gate.h"
 #include "machine/init/machine.h"
 #include "machine/init/supervisor.h"
 
@@ -71,7 +72,7 @@ int supervisor_cluster_load(struct supervisor *s, struct err *err)
                     s->start.data_dir);
     int rc = cluster_net_load(s->start.data_dir, &s->start.cluster, &why);
     s->cluster.stored = s->start.cluster_known = rc == 0;
-    if (rc == -E_NOT_FOUND && s->start.stored_format == 1) { /* release 0.1.0 has made this node */
+    if (rc == -E_NOT_FOUND && !format_allows(s->start.stored_format, GATE_CLUSTER_NETWORK)) {
         s->start.cluster = cluster_net_default;
         s->start.cluster_known = true;
     } else if (rc < 0 && rc != -E_NOT_FOUND) {

@@ -6,6 +6,7 @@
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
+#include "lib/release/format_gate.h"
 #include "lib/release/version.h"
 #include "machine/init/supervisor_int.h"
 
@@ -45,7 +46,7 @@ static uint32_t find_format(const struct supervisor *s, bool on_trial)
 
 static int offer_key(struct supervisor *s)
 {
-    if (s->state.key_fd < 0 || s->start.stored_format < SECRET_FILE_FORMAT)
+    if (s->state.key_fd < 0 || !format_allows(s->start.stored_format, GATE_SECRET_FILES))
         return 0;
     int fd = fcntl(s->state.key_fd, F_DUPFD_CLOEXEC, 3);
     if (fd < 0)
@@ -62,7 +63,8 @@ void supervisor_state_take_format(struct supervisor *s, const struct imsg_in *re
         return;
     log_info("this node now writes stored format %u", (unsigned)format);
     /* A role that has derived its own key would not close this one again. */
-    const bool lacks_key = s->state.key_fd >= 0 && s->start.stored_format < SECRET_FILE_FORMAT;
+    const bool lacks_key =
+        s->state.key_fd >= 0 && !format_allows(s->start.stored_format, GATE_SECRET_FILES);
     s->start.stored_format = format;
     if (offer_key(s) < 0)
         log_err("cannot pass on the disk key: restart the node");

@@ -6,7 +6,7 @@
  *                           `------- a secret cannot be read: wait ------'
  *
  * The node's stored format is the name of an empty file, format-N; without one it is 1. A new data
- * directory gets the newest. An older one follows its cluster (lib/port/stored_format.h), when
+ * directory gets the newest. An older one follows its cluster (lib/release/format_gate.h), when
  * `node` or `control` asks for that. The disk key is a file in memory, which the supervisor never
  * reads. Roles get it from format 2 on. While it cannot be opened, the node is locked: the rescue
  * port runs, and OPERATION_UNLOCK can supply the key, with which the step then runs again.

@@ -289,22 +289,21 @@ def a_release_is_checked_before_the_upload(api: MockAPI) -> None:
     def sized(mib: int) -> dict[str, Any]:
         return {"edit": lambda m, files: m["kernel"].update(size=mib << 20)}
 
-    old = machine("a", configuration={"effective": [{"key": "releases.keys", "value": json.dumps([key])}]})
+    silent = machine("a")
     cases: list[tuple[dict[str, Any], list[Any], int, str]] = [
-        ({}, [old, reports("")], 1, "b would refuse release 1.3.0: this node trusts no release key: add"),
+        ({}, [silent, reports("")], 1, "b would refuse release 1.3.0: this node trusts no release key: add"),
         ({}, [reports(stranger)], 1, "with a NodeConfiguration"),
-        ({}, [reports("", by="1.3.0")], 0, "Warning: b will refuse the release unless"),
-        ({"signed": False}, [old], 1, "not signed"),
-        ({"edit": lambda m, files: m.update(upgradesFrom="1.2.5")}, [old], 1, "upgrade to 1.2.5 first"),
-        ({"edit": lambda m, files: m.update(architecture="arm64")}, [old], 1, "for the architecture amd64"),
-        (sized(31), [old], 1, "first upgrade to a smaller release"),
+        ({}, [reports("", by="1.3.0")], 0, "Created"),
+        ({"signed": False}, [silent], 1, "not signed"),
+        ({"edit": lambda m, files: m.update(upgradesFrom="1.2.5")}, [silent], 1, "upgrade to 1.2.5 first"),
+        ({"edit": lambda m, files: m.update(architecture="arm64")}, [silent], 1, "for the architecture amd64"),
         (sized(47), [reports(key)], 1, "the limit is 46 MiB"),
-        (sized(46), [old, reports(stranger + key)], 0, "Created"),
+        (sized(46), [silent, reports(stranger + key)], 0, "Created"),
     ]
     for options, machines, status, expected in cases:
         api.script(upgrade_routes(nodemachines=items(*machines)))
         output = api.run("upgrade", "start", signer.make_small("1.3.0", **options), "--yes", "--no-wait", status=status)
-        assert expected in output and ("Warning" in output) == ("Warning" in expected) and bool(api.changes()) != bool(status), output
+        assert expected in output and "Warning" not in output and bool(api.changes()) != bool(status), output
 
 
 def an_upgrade_is_paused_and_rolled_back(api: MockAPI) -> None:

@@ -169,7 +169,7 @@ def settings_are_stored_once_for_all_paths(c: Bed) -> None:
     c.put("Secret", "keelson-ingress/unpacked", stringData={"routes": text.replace('"packed"', '"unpacked"')})
     becomes(lambda: who("unpacked", "/p19"), 503)
 
-    c.api.create({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "old"}, "status": {"nodeInfo": {"osImage": "Keelson 0.3.0"}}})
+    c.api.create({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "old"}, "status": {"nodeInfo": {"osImage": "Keelson 0.1.0"}}})
     becomes(copies, 20)
     same(served(), [403, 401, "b"])
     c.ingress("letters", r"ImplementationSpecific /\pL+ a", nginx={"use-regex": "true"})

@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 # binary: shipped
-"""Configuration trials of the worker node3, while it or the control plane runs the last release, or OLD_RELEASE.
-Needs root."""
+"""Configuration trials of the worker node3, while it or the control plane runs the last release. Needs root."""
 
 import os
 import sys
@@ -9,12 +8,11 @@ from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import hosts  # noqa: E402
-from pods import boot, events, inside, pod, wait_event, wait_ready  # noqa: E402
+from pods import boot, events, inside, pod, wait_ready  # noqa: E402
 from released_build import LAST_RELEASE, release_build  # noqa: E402
 from waiting import until  # noqa: E402
 
-OLD_RELEASE = os.environ.get("OLD_RELEASE", LAST_RELEASE)
-OLD, NEW = str(release_build(OLD_RELEASE) / "keelson"), os.environ["KEELSON"]
+OLD, NEW = str(release_build(LAST_RELEASE) / "keelson"), os.environ["KEELSON"]
 
 
 def switch(h: hosts.Hosts, names: list[str], binary: str) -> None:
@@ -58,7 +56,7 @@ def old_node(h: hosts.Hosts) -> None:
 
 
 def old_leader_takes_over(h: hosts.Hosts) -> None:
-    """when an old leader takes over during a trial, it judges the pods; under 0.2.0 the node does"""
+    """when an old leader takes over during a trial, it judges the pods"""
     switch(h, ["node3"], NEW)
     wait_ready(h, "web")
     change(h, 51)
@@ -68,11 +66,8 @@ def old_leader_takes_over(h: hosts.Hosts) -> None:
     reaches(h, "Progressing", "Pod default/web is not ready")
     inside(h, "web", "rm /v/broken")
     reaches(h, "Applied")
-    if OLD_RELEASE == "0.2.0":
-        wait_event(h, "node3", "WorkloadsNotChecked")
-    else:
-        until(lambda: annotations(h), lambda names: not names)
-        assert "WorkloadsNotChecked" not in events(h, "node3")
+    until(lambda: annotations(h), lambda names: not names)
+    assert "WorkloadsNotChecked" not in events(h, "node3")
 
 
 def old_leader(h: hosts.Hosts) -> None:

@@ -218,8 +218,6 @@ def refuses_what_the_last_release_mishandles(c):
         status, _, body = c.request("POST", f"/apis/{path}", json.dumps({"metadata": {"name": name}, "spec": spec}), Content_Type="application/json")
         return status, body.decode()
 
-    status, body = post("machine.keelson.dev/v1alpha1/nodeconfigurations", {"config": {"firewall": {"nodes": ["0.0.0.0/0"]}}})
-    expect(status == 422 and "spec.config.firewall" in body and "finish the upgrade" in body, body)
     expect(post("machine.keelson.dev/v1alpha1/nodemachines", {})[0] == 201, "no NodeMachine")
     for refused, field in ((True, {"pattern": r"^\pL+$"}), (False, {"pattern": r"^\\pL+$"}),
                            (True, {"pattern": r"\pl"}), (False, {"example": {"pattern": r"\pL"}}),

@@ -8,8 +8,6 @@
 #include "controlplane/store/format.h"
 #include "kube/cel/regex/regex.h"
 
-enum { UNICODE_CLASSES_FORMAT = 4 };
-
 /* In a CEL string that is not raw, each backslash is doubled. */
 static bool expression_has_class(struct str text)
 {
@@ -72,7 +70,7 @@ static const struct json *part_with_expressions(const struct write *w, const str
 int admit_release_skew(struct write *w)
 {
     const struct json *part = part_with_expressions(w, w->object);
-    if (!part || store_format(w->api->store) >= UNICODE_CLASSES_FORMAT)
+    if (!part || format_allows(store_format(w->api->store), GATE_UNICODE_CLASSES))
         return 0;
     const struct json *found = find_class(part);
     if (!found || find_class(part_with_expressions(w, w->old)) || !has_machines(w))
@@ -80,7 +78,7 @@ int admit_release_skew(struct write *w)
     const char *why =
         arena_printf(w->a,
                      "the " STR_FMT " '%.200s' has a Unicode class, and nodes may "
-                     "still run release 0.3.0, which has none; finish the upgrade first",
+                     "still run release 0.1.0, which has none; finish the upgrade first",
                      STR_ARG(found->key), json_cstr(found));
     return why ? fail_forbidden(w->r, w->resource, w->name, why) : fail_memory(w->r);
 }

@@ -1,4 +1,4 @@
-/* Refuses what a control plane node on release 0.3.0 would mishandle, while one may exist. */
+/* Refuses what a control plane node on release 0.1.0 would mishandle, while one may exist. */
 #ifndef API_ADMISSION_RELEASE_SKEW_H
 #define API_ADMISSION_RELEASE_SKEW_H
 

@@ -14,7 +14,7 @@
 
 enum { AGGREGATE_BYTES = 4 * 1024 * 1024 };
 
-/* Not at each change: a member that runs release 0.2.0 creates the APIService again at once. */
+/* Not at each change: a member that runs release 0.1.0 creates the APIService again at once. */
 enum { RELEASE_METRICS_MS = 60 * 1000 };
 
 struct aggregates {

@@ -108,7 +108,7 @@ void openapi_fetch_due(struct aggregate *g);
 
 /* ---- own.c ---- */
 void own_register(struct api *api);
-/* Deletes the APIService that release 0.2.0 made for METRICS_GROUP. */
+/* Deletes the APIService that releases up to 0.2.0 made for METRICS_GROUP. */
 void own_release_metrics(struct api *api);
 
 #endif

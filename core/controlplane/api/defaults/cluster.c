@@ -137,9 +137,9 @@ static void add_authentication(struct defaults *d)
             "'requestheader-group-headers':'[\\'X-Remote-Group\\']',"
             "'requestheader-extra-headers-prefix':'[\\'X-Remote-Extra-\\']'}}");
     json_set_cstr(d->arena, json_get(map, "data"), "client-ca-file", d->api->ca_pem);
-    const char *proxy_ca = store_format(d->api->store) < PROXY_CA_FORMAT
-                               ? d->api->ca_pem
-                               : buf_cstr(&d->api->proxy_ca_pem);
+    const char *proxy_ca = format_allows(store_format(d->api->store), GATE_PROXY_CA)
+                               ? buf_cstr(&d->api->proxy_ca_pem)
+                               : d->api->ca_pem;
     if (proxy_ca[0]) /* otherwise `keys` has not responded yet, and the stored value stays */
         json_set_cstr(d->arena, json_get(map, "data"), "requestheader-client-ca-file", proxy_ca);
 }
@@ -277,9 +277,9 @@ static void add_storage_class(struct defaults *d)
             "'provisioner':'" STORAGE_LOCAL "','reclaimPolicy':'Delete',"
             "'allowVolumeExpansion':true,'volumeBindingMode':'WaitForFirstConsumer'}",
             defaults_any_stored(d, class.group, class.resource) ? "false" : "true",
-            store_format(d->api->store) < STORAGE_KEEP_DELETED_FORMAT ? ""
-                                                                      : ",'" STORAGE_KEEP_DELETED
-                                                                        "':'true'");
+            format_allows(store_format(d->api->store), GATE_DELETED_VOLUMES)
+                ? ",'" STORAGE_KEEP_DELETED "':'true'"
+                : "");
 }
 
 static void add_priority_classes(struct defaults *d)

@@ -116,7 +116,7 @@ int api_backup_begin(struct api *api, const struct backup_seal *seal, struct bac
                                .cluster = json_path_str(ns, "metadata.uid"),
                                .program = str_of(arena_printf(&a, "keelson %s", keelson_version)),
                                .seal = seal,
-                               .compress = store_format(api->store) >= BACKUP_COMPRESSED_FORMAT};
+                               .compress = format_allows(store_format(api->store), GATE_COMPRESSED_BACKUPS)};
     int rc = store_snapshot_take(api->store, &o.snapshot);
     if (rc == 0) {
         rc = backup_writer_init(ret_writer, &o);

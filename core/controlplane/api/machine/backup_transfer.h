@@ -22,7 +22,7 @@ int backup_transfers_new(struct loop *loop, struct store_transport links,
 void backup_transfers_receive(void *ctx, uint64_t from, struct str bytes);
 void backup_transfers_free(struct backup_transfers *all); /* after each transfer; accepts NULL */
 
-/* member: not of release 0.3.0, which would close the link. file: an element of status.files; it
+/* member: not of release 0.1.0, which would close the link. file: an element of status.files; it
  * outlives the transfer. Data that lacks the recorded digest ends with -E_CORRUPT. -E_NOMEM. */
 int backup_transfer_start(struct backup_transfers *all, uint64_t member, const struct json *file,
                           const struct backup_fetch_handlers *h, void *ctx,

@@ -54,7 +54,7 @@ void backup_volumes_validate(struct write *w)
     int64_t i = 0;
     if (json_absent(volumes))
         return;
-    if (store_format(w->api->store) < VOLUME_BACKUP_FORMAT)
+    if (!format_allows(store_format(w->api->store), GATE_VOLUME_BACKUPS))
         field_forbidden(&w->errors, f,
                         "requires that all control plane nodes are confirmed on this release");
     for (const struct json *n = json_first(json_get(volumes, "namespaces")); n; n = n->next, i++) {

@@ -44,7 +44,7 @@ static void check_disk_fields(struct write *w, const struct field *f, const stru
 {
     static const char gated[] = "requires that all control plane nodes are confirmed on this release";
     const int64_t percent = json_path_i64(spec, "maxDiskPercent", 0);
-    const bool allowed = store_format(w->api->store) >= BACKUP_COMPRESSED_FORMAT;
+    const bool allowed = format_allows(store_format(w->api->store), GATE_BACKUP_DISK_FIELDS);
     if (percent < 0 || percent > 100)
         field_invalid_int(&w->errors, FIELD(f, "maxDiskPercent"), percent, "must be between 0 and 100");
     else if (percent && !allowed)

@@ -89,11 +89,11 @@ static void check_config(struct write *w, const struct field *f, const struct js
     }
     if (!w->api->configuration_rules)
         return;
-    int rc = w->api->configuration_rules->check(w->a, config,
-                                                node_configuration_is_cluster_wide(w->object),
-                                                &w->api->cluster, &traits, &fault);
+    int rc = w->api->configuration_rules->check(
+        w->a, config, node_configuration_is_cluster_wide(w->object), store_format(w->api->store),
+        &w->api->cluster, &traits, &fault);
     const struct field *at = fault.field[0] ? FIELD(f, fault.field) : f;
-    if (rc == -E_FORBIDDEN || (rc == 0 && traits.format > store_format(w->api->store)))
+    if (rc == -E_FORBIDDEN)
         field_forbidden(&w->errors, at, arena_strdup(w->a, fault.problem.text));
     else if (rc < 0)
         field_add(&w->errors, at, "FieldValueInvalid",

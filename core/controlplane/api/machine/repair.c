@@ -23,13 +23,10 @@ static size_t parameter_count(const struct url_query *query)
     return count;
 }
 
-/* Nodes of release 0.3.0 refuse the client's timeout. */
 static void put_parameters(const struct url_query *query, struct buf *target)
 {
     for (size_t i = 0; i < query->count; i++) {
         const struct url_param *p = &query->params[i];
-        if (str_is(p->name, REPAIR_CLIENT_TIMEOUT))
-            continue;
         buf_putc(target, str_find_byte(buf_str(target), '?') < 0 ? '?' : '&');
         url_encode(target, p->name);
         buf_putc(target, '=');
@@ -74,7 +71,7 @@ static int put_volume(struct api_request *r, struct buf *target)
 
 /*
  * Only the node can tell the state disk's lost+found from others, and it refuses to read that
- * without this parameter. Other paths go without, since nodes of release 0.3.0 do not know it.
+ * without this parameter. Other paths need no further authorization.
  * A step (request.h).
  */
 static int put_administrator(struct api_request *r, struct buf *target)

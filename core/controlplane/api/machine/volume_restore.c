@@ -31,7 +31,7 @@ static void validate(struct write *w)
     const struct str backup = json_path_str(spec, "backupName"), path = json_path_str(spec, "path");
     if (!w->is_create)
         return;
-    if (store_format(w->api->store) < VOLUME_BACKUP_FORMAT)
+    if (!format_allows(store_format(w->api->store), GATE_VOLUME_BACKUPS))
         field_forbidden(&w->errors, f,
                         "requires that all control plane nodes are confirmed on this release");
     if (!backup.n)

@@ -38,7 +38,7 @@ static void validate(struct write *w)
     const struct field *f = FIELD(NULL, "spec");
     const struct json *spec = json_get(w->object, "spec");
     const struct str format = json_path_str(spec, "format"), test = json_path_str(spec, "test");
-    if (w->is_create && store_format(w->api->store) < NOTIFIER_FORMAT)
+    if (w->is_create && !format_allows(store_format(w->api->store), GATE_NOTIFIERS))
         field_forbidden(&w->errors, f,
                         "requires that all control plane nodes are confirmed on this release");
     if (message_format_of(format) == MESSAGE_FORMATS)

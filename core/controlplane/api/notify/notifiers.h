@@ -13,8 +13,6 @@
 
 #include "lib/base/err.h"
 
-enum { NOTIFIER_FORMAT = 4 }; /* the stored format that a Notifier requires */
-
 struct api;
 struct notifiers;
 

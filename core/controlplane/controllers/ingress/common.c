@@ -379,7 +379,7 @@ const char *regex_problem(struct job *j, const char *pattern)
     struct regex *regex;
     arena_init(&a, REGEX_BYTES);
     if (regex_has_unicode_class(str_of(pattern)) && !nodes_are_upgraded(j))
-        return "nodes may run release 0.3.0, which has no Unicode classes: finish the upgrade";
+        return "nodes may run release 0.1.0, which has no Unicode classes: finish the upgrade";
     if (regex_compile_groups(&a, str_of(pattern), &regex, &err) == 0)
         return NULL;
     return job_text(j, "%s (RE2 syntax)",

@@ -5,6 +5,7 @@
 #include "controlplane/controllers/ingress/routing.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/condition.h"
+#include "lib/release/format_gate.h"
 #include "lib/release/version.h"
 
 #define LABEL     "node-role.kubernetes.io/ingress"
@@ -37,7 +38,7 @@ static void read_addresses(const struct json *node, struct routing_node *n)
             n->pods[p.addr.family == 6] = p;
 }
 
-/* Release 0.3.0 or an earlier one. */
+/* Releases up to 0.3.0 cannot read all route sets. Of those, 0.1.0 runs during a migration. */
 static bool is_old(const struct json *node)
 {
     struct str text = json_path_str(node, "status.nodeInfo.osImage"), product;
@@ -52,9 +53,8 @@ static bool is_old(const struct json *node)
 /* The stored format speaks only for the control plane nodes. */
 bool nodes_are_upgraded(struct job *j)
 {
-    enum { UPGRADED_FORMAT = 4, FORMAT_CHECK_MS = 60 * 1000 };
-    const struct stored_format *format = &j->routing->unit.ctl->format;
-    if (format->current && format->current(format->ctx) < UPGRADED_FORMAT) {
+    enum { FORMAT_CHECK_MS = 60 * 1000 };
+    if (!format_allows(ctl_format(j->routing->unit.ctl), GATE_PACKED_ROUTES)) {
         plan_requeue(j->plan, FORMAT_CHECK_MS);
         return false;
     }

@@ -2,7 +2,6 @@
 #include "controlplane/controllers/trial/node_workloads.h"
 #include "kube/health/node.h"
 #include "lib/base/limits.h"
-#include "lib/release/version.h"
 
 #define API "/apis/machine.keelson.dev/v1alpha1/"
 
@@ -45,9 +44,6 @@ static void add_workloads(struct node_workloads *all, const struct json *node, s
         plan_event(all->plan, node, "Warning", "WorkloadsNotChecked", TRIAL_COMPONENT, message);
 }
 
-/* The first release whose leaders judge workloads, with its development builds. */
-static const struct release_version first_judging = {.minor = 3, .prerelease = "0"};
-
 struct leader_search {
     struct cache *machines, *members;
     const char *node; /* on trial */
@@ -58,7 +54,6 @@ struct leader_search {
 static bool check_leader(void *ctx, struct object *o)
 {
     struct leader_search *s = ctx;
-    struct release_version running;
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_REQUEST_ARENA);
     const struct object *machine = cache_get(s->machines, "", o->name);
@@ -67,11 +62,7 @@ static bool check_leader(void *ctx, struct object *o)
         !cache_get(s->members, "", o->name))
         return true;
     s->found = true;
-    s->may_be_older |=
-        !cstr_eq(o->name, s->node) &&
-        (!json_path_bool(status, "appliance", false) ||
-         release_version_parse(json_path_str(status, "version"), &running, NULL) < 0 ||
-         release_version_compare(&running, &first_judging) < 0);
+    s->may_be_older |= !cstr_eq(o->name, s->node) && !json_path_bool(status, "appliance", false);
     return !s->may_be_older;
 }
 

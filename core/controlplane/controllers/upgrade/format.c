@@ -1,11 +1,10 @@
-/* Enables a new stored format: see lib/port/stored_format.h. */
+/* Enables a new stored format: see lib/release/format_gate.h. */
 #include "controlplane/controllers/upgrade/upgrade_int.h"
 #include "lib/release/version.h"
 
 bool upgrade_format_pending(const struct upgrade_controller *c)
 {
-    const struct stored_format *format = &c->unit.ctl->format;
-    return format->current && format->current(format->ctx) < format->newest;
+    return ctl_format(c->unit.ctl) < c->unit.ctl->format.newest;
 }
 
 /* A newer release reads what this one writes. One in its trial may still roll back. */

@@ -16,9 +16,10 @@
 #include "kube/volume/volume_backup.h"
 #include "kube/volume/volume_copy.h"
 #include "kube/volume/volume_encryption.h"
+#include "lib/release/format_gate.h"
 
 enum { OBJECT_BYTES = 8 * 1024 * 1024 };
-enum { CLONE_FORMAT = 4, FORMAT_CHECK_MS = 60 * 1000 }; /* an older release binds a clone that has no data */
+enum { FORMAT_CHECK_MS = 60 * 1000 };
 
 struct locals {
     struct ctl_unit unit;
@@ -104,12 +105,11 @@ static bool is_encrypted(const struct disk *d, const struct json *claim, const s
 static const char *encryption_refusal(struct disk *d, const struct json *claim, const struct json *class)
 {
     const struct json *value = json_get(json_get(class, "parameters"), STORAGE_ENCRYPTED_PARAMETER);
-    const struct stored_format *format = &d->u->unit.ctl->format;
     if (value && !str_is(json_str(value), "true") && !str_is(json_str(value), "false"))
         return "the class's parameter " STORAGE_ENCRYPTED_PARAMETER " must be \"true\" or \"false\"";
     if (!is_encrypted(d, claim, class))
         return NULL;
-    if (format->current && format->current(format->ctx) < STORAGE_ENCRYPTED_FORMAT) {
+    if (!format_allows(ctl_format(d->u->unit.ctl), GATE_ENCRYPTED_VOLUMES)) {
         plan_requeue(d->p, FORMAT_CHECK_MS);
         return "volumes cannot be encrypted until the cluster's upgrade is complete";
     }
@@ -130,8 +130,8 @@ static const char *refusal(struct disk *d, const struct json *claim, const struc
         return "claim.spec.selector is not supported by " STORAGE_LOCAL;
     if (!d->source && (!json_absent(json_path(claim, "spec.dataSourceRef")) || !json_absent(json_path(claim, "spec.dataSource"))))
         return "claim.spec.dataSource is not supported by " STORAGE_LOCAL ", unless it is a PersistentVolumeClaim of the same namespace";
-    const struct stored_format *format = &d->u->unit.ctl->format;
-    if (d->source && format->current && format->current(format->ctx) < CLONE_FORMAT) {
+    /* An older release binds a clone that has no data. */
+    if (d->source && !format_allows(ctl_format(d->u->unit.ctl), GATE_VOLUME_CLONES)) {
         plan_requeue(d->p, FORMAT_CHECK_MS);
         return "claims cannot be cloned until the cluster's upgrade is complete";
     }

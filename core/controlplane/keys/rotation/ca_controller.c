@@ -11,7 +11,6 @@ enum {
     BLOCKED_MS = 2000,
     IDLE_MS = 60 * 1000,
     KEYS_LOST_MS = 60 * 1000,
-    ROTATION_FORMAT = 2,
     /* Leaves room for a rotation that revokes, and for an automatic one after that. */
     VALID_MAX = CA_GENERATIONS_MAX - 2,
 };
@@ -64,7 +63,7 @@ static struct ca_progress pending(struct ca_pass *pass, const struct json *rotat
                                     "Upgrade or delete these nodes, which have not reported that "
                                     "their release can rotate the CA (0.1.0 cannot): %s",
                                     ca_list_text(pass->arena, s->old_releases)));
-    if (store_format(ca_member_options(member)->store) < ROTATION_FORMAT)
+    if (!format_allows(store_format(ca_member_options(member)->store), GATE_CA_ROTATION))
         return blocked("Pending", "UnsupportedRelease",
                        "A control plane node may still run, or roll back to, a release that cannot "
                        "rotate the CA. Finish upgrading all of them");

@@ -33,7 +33,6 @@
 
 enum {
     BACKUP_VERSION = 2,      /* the newest that is read */
-    BACKUP_COMPRESSED_FORMAT = 3, /* the stored format from which on all members read version 2 */
     BACKUP_TEXT = 80,        /* bytes of a text in the header, terminated */
     BACKUP_SALT = 16,
     BACKUP_ROUNDS = 600 * 1000, /* of PBKDF2: half a second of one processor */

@@ -141,7 +141,7 @@ int in_place_check(struct store *s, struct arena *a, struct str cluster, struct 
     struct json *namespace;
     if (!v)
         return 0;
-    if (store_format(s) < REPLACE_FORMAT)
+    if (!format_allows(store_format(s), GATE_RESTORE_IN_PLACE))
         return err_set(err, E_CONFLICT,
                        "a restore in place requires that all control plane nodes are confirmed on "
                        "this release: finish the upgrade, or restore into a new cluster");

@@ -15,7 +15,6 @@
 enum {
     VERSION_PLAIN = 2,
     VERSION_SEALED = 3,
-    PADDED_FROM_FORMAT = 2, /* zeros may follow the last block */
     HEAD_FIXED = 64,
     HEAD = 1024,
     BLOCK_HEAD = 16,
@@ -130,7 +129,7 @@ static int cut_padding(struct snapfile_writer *w)
 {
     struct disk *d = w->disk;
     uint64_t size = 0;
-    if (store_format_of(tree_get(w->root, STR(STORE_FORMAT_KEY))) >= PADDED_FROM_FORMAT)
+    if (format_allows(store_format_of(tree_get(w->root, STR(STORE_FORMAT_KEY))), GATE_PADDED_SNAPSHOTS))
         return 0;
     int rc = d->ops->size(d->ctx, w->file, &size);
     return rc || size <= w->at ? rc : d->ops->truncate(d->ctx, w->file, w->at);
@@ -353,7 +352,7 @@ static int block_load(struct loader *l)
 
 static int padding_check(struct loader *l, uint64_t size)
 {
-    if (size != l->at && store_format_of(tree_get(l->is.root, STR(STORE_FORMAT_KEY))) < PADDED_FROM_FORMAT)
+    if (size != l->at && !format_allows(store_format_of(tree_get(l->is.root, STR(STORE_FORMAT_KEY))), GATE_PADDED_SNAPSHOTS))
         return corrupt(l, "data after the trailer");
     while (l->at < size) {
         size_t n = size - l->at < BLOCK_FULL ? (size_t)(size - l->at) : BLOCK_FULL;

@@ -13,6 +13,7 @@
 #include "kernel-glue/abi/subprocess.h"
 #include "lib/port/file.h"
 #include "lib/port/secret_file.h"
+#include "lib/release/format_gate.h"
 #include "machine/config/config_import.h"
 #include "machine/config/config_sources.h"
 #include "machine/config/disk_image/esp_secrets.h"
@@ -129,7 +130,7 @@ static int check(struct operation_call *call, const struct slots *slots, struct 
         return rc;
     if (sources.state == CONFIG_TRIAL || sources.state == CONFIG_TRIAL_ADDRESSING)
         return err_set(err, E_AGAIN, "waiting for the configuration to be confirmed");
-    if (slots_on_trial(slots) || call->stored_format < SECRET_FILE_FORMAT)
+    if (slots_on_trial(slots) || !format_allows(call->stored_format, GATE_SECRET_FILES))
         return err_set(err, E_AGAIN, "waiting until the running release can no longer roll back");
     return 0;
 }

@@ -56,8 +56,7 @@ int operation_configuration_status_confined(struct operation_call *call, struct 
                       ? "unusable"
                       : json_path_cstr(running.document, "revision"));
     json_set(a, call->result, "effective", config_merge_effective(&running.merge));
-    if (call->stored_format >= CONFIG_PUBLIC_FORMAT)
-        json_set_str(a, call->result, "file", config_public_text(a, running.file));
+    json_set_str(a, call->result, "file", config_public_text(a, running.file));
     json_set_bool(a, call->result, "trial",
                   sources.state == CONFIG_TRIAL || sources.state == CONFIG_TRIAL_ADDRESSING);
     json_set_bool(a, call->result, "addressing", sources.state == CONFIG_TRIAL_ADDRESSING);

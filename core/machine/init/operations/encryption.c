@@ -8,6 +8,7 @@
 #include "controlplane/keys/wrap_keys.h"
 #include "lib/port/disk_dir.h"
 #include "lib/port/file.h"
+#include "lib/release/format_gate.h"
 #include "machine/config/config_import.h"
 #include "machine/config/config_sources.h"
 #include "machine/config/disk_image/esp_secrets.h"
@@ -87,7 +88,7 @@ static int find_in_state(struct operation_call *call, struct findings *f, struct
     if ((rc = find_secret_files(f, fd, err)) == 0)
         rc = find_backups(f, fd, err);
     find_store(f, fd);
-    if (call->stored_format < SECRET_FILE_FORMAT)
+    if (!format_allows(call->stored_format, GATE_SECRET_FILES))
         add(f, "pods", false);
     if (json_path_bool(call->arguments, "offlineRestart", false) &&
         file_exists(fd, "node/" OFFLINE_DIR))

@@ -13,6 +13,7 @@
 #include "lib/port/disk_dir.h"
 #include "lib/port/file.h"
 #include "lib/port/secret_file.h"
+#include "lib/release/format_gate.h"
 #include "machine/init/operations/repair.h"
 #include "machine/init/operations/rescue.h"
 
@@ -23,7 +24,8 @@ static int become_control(struct operation_call *call, int data_fd, int *ret_fd,
     const struct role *control = role_get(ROLE_CONTROL);
     struct confine rights = setup_restore_rights(ROLE_CONTROL);
     /* The format is 0 if the node has not loaded its disk, which is then read-only. */
-    const bool encrypts = !call->stored_format || call->stored_format >= SECRET_FILE_FORMAT;
+    const bool encrypts =
+        !call->stored_format || format_allows(call->stored_format, GATE_SECRET_FILES);
     rights.syscalls |= SYSCALLS_MEMFD;
     int rc = secret_file_load_key(encrypts ? call->key_fd : -1, control->name, err);
     path_close(&call->key_fd);

@@ -15,6 +15,7 @@
 #include "lib/codec/little_endian.h"
 #include "lib/port/fd.h"
 #include "lib/port/file.h"
+#include "lib/release/format_gate.h"
 #include "machine/config/config.h"
 #include "machine/init/operations/data_disks_int.h"
 #include "machine/init/setup/disk_settings.h"
@@ -87,7 +88,8 @@ static int use_clear_key(struct keys *k, struct err *err)
     CLEANUP_FD int fd = -1, inner_fd = -1;
     const struct disk_passphrase passphrase = disk_settings_passphrase(&k->settings);
     const bool is_new = !k->secrets.node_keys[1];
-    if (is_new && (!passphrase.text.n || k->call->stored_format < VOLUME_KEY_FORMAT))
+    if (is_new &&
+        (!passphrase.text.n || !format_allows(k->call->stored_format, GATE_ENCRYPTED_VOLUMES)))
         return 0;
     int rc = file_make_dir(k->data_fd, VOLUME_KEYS_CLEAR_DIR, 0700, (uid_t)-1, &fd, err);
     if (rc == 0 && is_new) {
@@ -188,7 +190,7 @@ static int find_locked(struct disk *d, struct err *err)
 
 static int check_can_create(const struct keys *k, struct err *err)
 {
-    if (k->call->stored_format < VOLUME_KEY_FORMAT)
+    if (!format_allows(k->call->stored_format, GATE_ENCRYPTED_VOLUMES))
         return err_set(err, E_UNAVAILABLE, "the cluster's upgrade is not complete yet");
     if (!k->owner.node_key)
         return err_set(err, E_UNSUPPORTED,

@@ -7,6 +7,7 @@
 
 #include "lib/base/log.h"
 #include "lib/base/mem.h"
+#include "lib/release/format_gate.h"
 #include "machine/init/operations/operations.h"
 #include "machine/init/setup/setup_int.h"
 #include "machine/init/setup/setup_layers.h"
@@ -82,7 +83,7 @@ static int run(struct setup *s, unsigned char *buffer, struct err *err)
         return err_set(err, E_INVALID, "no such step");
     if (boot_step_rule(step)->takes_file && s->fd < 0)
         return err_set(err, E_INVALID, "no descriptor was handed over");
-    int rc = secret_file_load_key(format >= SECRET_FILE_FORMAT ? s->key_fd : -1, role_get(ROLE_SETUP)->name, err);
+    int rc = secret_file_load_key(format_allows(format, GATE_SECRET_FILES) ? s->key_fd : -1, role_get(ROLE_SETUP)->name, err);
     return rc < 0 ? rc : handlers[step](s, err);
 }
 

@@ -13,7 +13,7 @@ int setup_main(int argc, char **argv);
 struct setup {
     struct boot_arguments in;
     int fd, secret_fd;       /* what was handed over, or -1 */
-    /* The disk key, or -1. From SECRET_FILE_FORMAT on, it is installed for the files of `setup`. */
+    /* The disk key, or -1. With GATE_SECRET_FILES, it is installed for the files of `setup`. */
     int key_fd;
     uint32_t stored_format;  /* the node's */
     struct imsg_out *result; /* fields and descriptors of the answer, added by the step */

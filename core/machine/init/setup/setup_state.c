@@ -10,6 +10,7 @@
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
+#include "lib/release/format_gate.h"
 #include "lib/release/version.h"
 #include "machine/config/config_sources.h"
 #include "machine/init/setup/disk_settings.h"
@@ -108,8 +109,8 @@ static int return_key(struct setup *s, int data_fd, const struct disk_key *key, 
         return rc;
     imsg_put_fd(s->result, fd); /* lives until this process ends */
     if (key->in_use)            /* whatever has become of the file that says so */
-        imsg_put_u64(s->result, TAG_STORED_FORMAT_RESULT, SECRET_FILE_FORMAT);
-    if (key->in_use || s->stored_format >= SECRET_FILE_FORMAT)
+        imsg_put_u64(s->result, TAG_STORED_FORMAT_RESULT, format_of_gate(GATE_SECRET_FILES));
+    if (key->in_use || format_allows(s->stored_format, GATE_SECRET_FILES))
         encrypt_configuration(data_fd, fd);
     *ret_fd = fd;
     return 0;

@@ -207,6 +207,25 @@ static void a_volume_is_encrypted_as_requested_or_not_created(void **state)
     }
 }
 
+static void a_clone_waits_for_its_stored_format(void **state)
+{
+    (void)state;
+    for (uint32_t format = 3; format <= 4; format++) {
+        struct unit_fixture f;
+        unit_open(&f);
+        f.ctl.format = (struct stored_format){.current = format_at, .ctx = &format};
+        unit_start(&f, local_volumes_start);
+        unit_list(&f, CLASSES, 10, CLASS);
+        unit_list(&f, NODES, 10, NODE);
+        unit_list(&f, VOLUMES, 10, volume("1Gi", "", "Bound"));
+        unit_list(&f, CLAIMS, 10, claim("old", "1Gi", ",\"volumeName\":\"pvc-u-old\""));
+        unit_event(&f, CLAIMS, "ADDED", claim("a", "1Gi", ",\"dataSource\":{\"kind\":\"PersistentVolumeClaim\",\"name\":\"old\"}"));
+        assert_int_equal(unit_write(&f, "POST", VOLUMES) != NULL, format == 4);
+        assert_int_equal(strstr(f.events, "cannot be cloned until") != NULL, format == 3);
+        unit_close(&f);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -217,6 +236,7 @@ int main(void)
         cmocka_unit_test(a_volume_without_its_claim_is_deleted_and_waits_for_its_node_while_there_is_one),
         cmocka_unit_test(a_claim_grows_while_there_is_room),
         cmocka_unit_test(a_volume_is_encrypted_as_requested_or_not_created),
+        cmocka_unit_test(a_clone_waits_for_its_stored_format),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -433,10 +433,6 @@ static void a_verdict_is_required_unless_an_older_leader_is_possible(void **stat
         bool required;
     } peers[] = {
         {"'controlPlane':true,'appliance':true", keelson_version, true},
-        {"'controlPlane':true,'appliance':true", "99.0.0", true},
-        {"'controlPlane':true,'appliance':true", "0.3.0-dev.0", true},
-        {"'controlPlane':true,'appliance':true", "0.2.9", false},
-        {"'controlPlane':true,'appliance':true", "0.1.0", false},
         {"'controlPlane':true", keelson_version, false},
         {"'appliance':true", "0.1.0", true},
     };

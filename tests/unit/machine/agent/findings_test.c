@@ -223,16 +223,6 @@ static void a_disk_that_has_disappeared_counts_only_if_it_was_fixed(void **state
     assert_string_equal(json_path_cstr(json_first(list), "source"), "sda");
 }
 
-static void findings_wait_for_their_stored_format(void **state)
-{
-    (void)state;
-    findings_sync(&findings, tree("{'status':{'encryption':{'storedFormat':3}}}"));
-    observe_errors("boot1", 5);
-    assert_null(json_get(fake.status, "findings"));
-    findings_sync(&findings, tree("{'status':{'encryption':{'storedFormat':4}}}"));
-    assert_true(raised_id()[0]);
-}
-
 static void health_bounds_what_a_node_reports(void **state)
 {
     struct json *list = json_array_at(&arena, fake.status, "findings");
@@ -252,9 +242,6 @@ static void an_acknowledged_warning_is_a_note_until_the_disk_is_gone(void **stat
     observed[FINDINGS_SCAN_SMART] =
         tree("{'observations':[{'reason':'DiskWarning','source':'S1','count':1}]}");
     run_minutes(1);
-    json_set_cstr(&arena, fake.status, "version", "0.3.0");
-    assert_string_equal(raised_id(), "");
-    json_set_cstr(&arena, fake.status, "version", "0.4.0");
     sync_with(NULL, raised_id());
     json_set(&arena, fake.status, "disks", tree("[{'name':'sda','serial':'S1'}]"));
     assert_int_equal(json_count(report().notes), 1);
@@ -287,7 +274,6 @@ int main(void)
         TEST(a_scan_that_hangs_hides_no_other_and_a_busy_one_is_repeated),
         TEST(a_data_disk_that_was_left_out_is_read_again_until_it_responds),
         TEST(a_disk_that_has_disappeared_counts_only_if_it_was_fixed),
-        TEST(findings_wait_for_their_stored_format),
         TEST(health_bounds_what_a_node_reports),
         TEST(an_acknowledged_warning_is_a_note_until_the_disk_is_gone),
         TEST(a_full_list_drops_only_what_is_acknowledged),

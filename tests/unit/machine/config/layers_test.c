@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "lib/codec/yaml/yaml.h"
+#include "machine/config/config_format.h"
 #include "machine/config/config_sources.h"
 
 #define ROLE(name) (1u << ROLE_##name)
@@ -304,7 +305,7 @@ static void ipv6_pods_need_an_mtu_of_1280(void **state)
         if (cases[i].dual_stack)
             assert_int_equal(net_prefix_parse(STR("fd00:244::/56"), &cluster.pods6), 0);
         assert_int_equal(
-            config_rules.check(&arena, yaml(cases[i].config), true, &cluster, &traits, &fault),
+            config_rules.check(&arena, yaml(cases[i].config), true, 1, &cluster, &traits, &fault),
             cases[i].field[0] ? -E_INVALID : 0);
         assert_string_equal(fault.field, cases[i].field);
     }
@@ -313,21 +314,24 @@ static void ipv6_pods_need_an_mtu_of_1280(void **state)
 
 static void new_values_need_a_format(void **state)
 {
-    static const char *const cases[][2] = {
-        {"{disable: [dns], dns: {rewrites: [{from: a.b, to: c.d}]}}", ""},
-        {"disable: [dns, forced-detach]", "disable[1]"},
-        {"dns: {rewrites: [{from: a.b, to: c.d}, {from: e.f, to: G.h}]}", "dns.rewrites[1].to"},
-        {"api: {owner_change_requires_delete: false}", "api.owner_change_requires_delete"},
-        {"storage: {encrypt: true}", "storage.encrypt"},
+    static const struct config_addition additions[] = {
+        {"disable[]", GATE_SECRET_FILES, "forced-detach"},
+        {"storage.encrypt", GATE_SECRET_FILES, NULL},
+        {0},
     };
+    static const char *const cases[][2] = {
+        {"{disable: [dns], storage: {}}", ""},
+        {"disable: [dns, forced-detach]", "disable[1]"},
+        {"storage: {encrypt: false}", "storage.encrypt"},
+    };
+    const uint32_t format = format_of_gate(GATE_SECRET_FILES);
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct configuration_traits traits;
+        const struct json *layer = yaml(cases[i][0]), *value;
         struct configuration_fault fault = {0};
-        assert_int_equal(config_rules.check(&arena, yaml(cases[i][0]), true, &cluster_net_default,
-                                            &traits, &fault),
-                         0);
-        assert_int_equal(traits.format, cases[i][1][0] ? 4 : 0);
+        assert_null(config_format_find_refused(additions, layer, format, &value));
+        if (config_format_find_refused(additions, layer, format - 1, &value))
+            config_fault_locate(&fault, layer, value);
         assert_string_equal(fault.field, cases[i][1]);
     }
 }

@@ -15,7 +15,6 @@ enum {
     COUNT_IN_GRACE_MS = 20 * 1000,
     GRACE_S = 3 * 60,   /* client libraries read their token again each minute */
     OLD_GRACE_S = 3600, /* kubelets of release 0.1.0 renew only on their own schedule */
-    FORMAT_AFTER_OLD_KUBELETS = 2,
     OWN_PEM_BYTES = 64 * 1024,
 };
 
@@ -166,7 +165,7 @@ static int apply_rules(struct key_registry *k, struct key_set *set)
         .revision = store_revision(store),
         .leading = store_leading(store),
         .elapsed_s = uncounted_s(k, set),
-        .grace_s = store_format(store) < FORMAT_AFTER_OLD_KUBELETS ? OLD_GRACE_S : GRACE_S,
+        .grace_s = format_allows(store_format(store), GATE_TOKEN_RENEWAL) ? GRACE_S : OLD_GRACE_S,
         .rotations = key_registry_rotations(k, &a),
         .has_old_members = key_store_has_old_members(store),
         .in_secret = in_secret,

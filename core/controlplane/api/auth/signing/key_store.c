@@ -9,7 +9,7 @@
 #define OLD_END  "!account-keys0"
 #define OLD_MARK "published: " KEY_STORE_KEY "\n"
 
-enum { FORMAT_WITHOUT_OLD_ENTRIES = 2, DELETES_PER_WRITE = 16 };
+enum { DELETES_PER_WRITE = 16 };
 
 struct old_entries {
     struct store *store;
@@ -64,7 +64,7 @@ static bool is_marked(const struct store_value *v)
 static bool is_obsolete(struct store *store, const struct store_value *v)
 {
     const struct raft_members *members = key_store_members(store);
-    return store_format(store) >= FORMAT_WITHOUT_OLD_ENTRIES ||
+    return format_allows(store_format(store), GATE_SHARED_SIGNING_KEYS) ||
            (members && !raft_members_find(members, member_of(v)));
 }
 
@@ -145,7 +145,7 @@ int key_store_save(struct store *store, const struct key_set *s, struct str own_
     if (rc < 0)
         return rc;
     put_if_changed(&e, STR(KEY_STORE_KEY), buf_str(&text));
-    if (store_format(store) < FORMAT_WITHOUT_OLD_ENTRIES)
+    if (!format_allows(store_format(store), GATE_SHARED_SIGNING_KEYS))
         put_if_changed(&e, str_of(own_key), buf_str(&own_entry));
     if (!e.count)
         return 0;

@@ -25,7 +25,7 @@
 /* One command must be able to release all of a Service's keys, or take them and charge quotas. */
 enum { NODE_PORTS_MAX = 1000, NODE_PORTS_ETCD_MAX = 100 };
 /* Version 0.1.0 releases no more keys than these. */
-enum { OLD_KEYS_MAX = 60, FORMAT_WITH_MANY_KEYS = 2 };
+enum { OLD_KEYS_MAX = 60 };
 
 static struct str ip_key(struct write *w, struct str ip)
 {
@@ -379,7 +379,7 @@ static bool check_port_count(struct write *w)
     const char *condition = "";
     for (const struct json *p = json_first(json_get(spec, "ports")); p; p = p->next)
         count += allocates || json_path_i64(p, "nodePort", 0);
-    if (store_format(w->api->store) < FORMAT_WITH_MANY_KEYS) {
+    if (!format_allows(store_format(w->api->store), GATE_MANY_NODE_PORTS)) {
         max = OLD_KEYS_MAX - json_count(json_get(spec, "clusterIPs"));
         condition = " until the upgrade of all nodes is confirmed";
     } else if (store_max_ops(w->api->store) < NODE_PORTS_MAX) {

@@ -5,9 +5,6 @@
 #include "controlplane/store/format.h"
 #include "lib/codec/json_index.h"
 
-/* Release 0.1.0 rejects each update of a pod whose spread constraint has the key in both places. */
-enum { FORMAT_WITH_MERGED_SPREAD = 2 };
-
 static void merge_keys(struct write *w, struct json_index *labels, struct json *term,
                        const char *member, const char *op)
 {
@@ -48,7 +45,8 @@ void pod_label_keys_merge(struct write *w)
         json_index_of(json_path(w->object, "metadata.labels"));
     merge_affinity(w, &labels, json_get(affinity, "podAffinity"));
     merge_affinity(w, &labels, json_get(affinity, "podAntiAffinity"));
+    /* Release 0.1.0 rejects each update of a pod whose constraint has the key in both places. */
     for (struct json *c = json_first(json_get(spec, "topologySpreadConstraints")); c; c = c->next)
-        if (store_format(w->api->store) >= FORMAT_WITH_MERGED_SPREAD)
+        if (format_allows(store_format(w->api->store), GATE_MERGED_SPREAD_KEYS))
             merge_keys(w, &labels, c, "matchLabelKeys", "In");
 }

@@ -141,7 +141,7 @@ static void check_keep_deleted(struct write *w)
         return;
     if (!str_is(json_str(value), values[0]) && !str_is(json_str(value), values[1]))
         field_unsupported(&w->errors, f, json_str(value), values);
-    else if (storage_keeps_deleted(w->object) && store_format(w->api->store) < STORAGE_KEEP_DELETED_FORMAT)
+    else if (storage_keeps_deleted(w->object) && !format_allows(store_format(w->api->store), GATE_DELETED_VOLUMES))
         field_forbidden(&w->errors, f, "requires that all control plane nodes are confirmed on this release");
 }
 
