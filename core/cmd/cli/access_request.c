@@ -55,11 +55,9 @@ static int submit(struct session *s, const struct access_request *request, struc
 static int approve(struct session *s, struct json *object, const struct pending *p, struct err *err)
 {
     struct arena *a = s->arena;
-    struct json *conditions = json_array_at(a, json_object_at(a, object, "status"), "conditions");
-    struct json *approved = json_append(a, conditions, json_new(a, JSON_OBJECT));
-    json_set_cstr(a, approved, "type", "Approved");
-    json_set_cstr(a, approved, "status", "True");
-    json_set_cstr(a, approved, "reason", "KeelsonAccess");
+    const struct condition_update update = {
+        .type = "Approved", .status = "True", .reason = "KeelsonAccess"};
+    condition_set(a, json_object_at(a, object, "status"), &update);
     const struct session_request r = {
         .method = "PUT", .path = arena_printf(a, "%s/approval", p->path), .object = object};
     const int rc = session_request(s, &r, NULL, err);

@@ -104,12 +104,6 @@ bool ctl_pod_ready(const struct json *pod);
 bool ctl_pod_available(const struct json *pod, int64_t min_ready_s, int64_t now_s, int64_t *ret_wait_s);
 const struct json *ctl_condition(const struct json *object, const char *type); /* status.conditions */
 int64_t ctl_time(const struct json *rfc3339); /* seconds; 0 when absent or malformed */
-/* Sets a condition in a conditions array; lastTransitionTime moves only with status. True: changed. */
-bool ctl_condition_set(struct arena *a, struct json *conditions, const char *type,
-                       const char *status, const char *reason, const char *message, const char *now);
-/* The same for kinds whose conditions have no lastUpdateTime. */
-bool ctl_condition_put(struct arena *a, struct json *conditions, const char *type,
-                       const char *status, const char *reason, const char *message, const char *now);
 /* "PREFIX-x7k2p", as the API server generates names: cut before the suffix to 63 characters in all. */
 char *ctl_random_name(struct ctl *c, struct arena *a, const char *prefix);
 /* An ownerReference with controller and blockOwnerDeletion. */

@@ -70,40 +70,6 @@ bool ctl_pod_available(const struct json *pod, int64_t min_ready_s, int64_t now_
     return false;
 }
 
-bool ctl_condition_put(struct arena *a, struct json *conditions, const char *type,
-                       const char *status, const char *reason, const char *message, const char *now)
-{
-    struct json *c = json_first(conditions);
-    while (c && !cstr_eq(json_path_cstr(c, "type"), type))
-        c = c->next;
-    if (!c) {
-        c = json_append(a, conditions, json_new(a, JSON_OBJECT));
-        json_set_cstr(a, c, "type", type);
-    }
-    bool moved = !cstr_eq(json_path_cstr(c, "status"), status);
-    bool same = !moved && cstr_eq(json_path_cstr(c, "reason"), reason) &&
-                cstr_eq(json_path_cstr(c, "message"), message);
-    if (same)
-        return false;
-    json_set_cstr(a, c, "status", status);
-    if (moved)
-        json_set_cstr(a, c, "lastTransitionTime", now);
-    json_set_cstr(a, c, "reason", reason);
-    json_set_cstr(a, c, "message", message);
-    return true;
-}
-
-bool ctl_condition_set(struct arena *a, struct json *conditions, const char *type,
-                       const char *status, const char *reason, const char *message, const char *now)
-{
-    if (!ctl_condition_put(a, conditions, type, status, reason, message, now))
-        return false;
-    for (struct json *c = json_first(conditions); c; c = c->next)
-        if (cstr_eq(json_path_cstr(c, "type"), type))
-            json_set_cstr(a, c, "lastUpdateTime", now);
-    return true;
-}
-
 char *ctl_random_name(struct ctl *c, struct arena *a, const char *prefix)
 {
     /* No vowels and no look-alikes, so that no words come out. */
@@ -197,14 +163,11 @@ void ctl_pod_disrupt(struct plan *p, const struct cache *pods, const struct obje
     if (marked && cstr_eq(json_path_cstr(have, "reason"), reason) && (ended || !fail))
         return;
     struct json *body = json_new(a, JSON_OBJECT), *status = json_object_at(a, body, "status");
-    struct json *c = json_append(a, json_array_at(a, status, "conditions"), json_new(a, JSON_OBJECT));
-    json_set_cstr(a, c, "type", "DisruptionTarget");
-    json_set_cstr(a, c, "status", "True");
-    if (!marked)
-        json_set_cstr(a, c, "lastTransitionTime", plan_now_text(p));
-    json_set(a, c, "observedGeneration", json_clone(a, json_path(pod, "metadata.generation")));
-    json_set_cstr(a, c, "reason", reason);
-    json_set_cstr(a, c, "message", message);
+    const struct condition_update update = {
+        .type = "DisruptionTarget", .status = "True", .reason = reason, .message = message,
+        .generation = json_path_i64(pod, "metadata.generation", 0), .now = plan_now_text(p),
+        .stored = have};
+    condition_set(a, status, &update);
     if (fail && !ended)
         json_set_cstr(a, status, "phase", "Failed");
     json_set_path(a, body, "metadata.uid", json_new_cstr(a, o->uid));

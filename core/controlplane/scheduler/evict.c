@@ -3,6 +3,7 @@
 
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
+#include "lib/codec/condition.h"
 #include "lib/codec/time.h"
 
 struct eviction {
@@ -76,15 +77,13 @@ static struct json *condition(struct eviction *e)
 {
     char now[TIME_TEXT];
     struct arena *a = &e->arena;
-    struct json *patch = json_new(a, JSON_OBJECT), *c = json_new(a, JSON_OBJECT);
+    struct json *patch = json_new(a, JSON_OBJECT);
     time_format(loop_realtime_ns(e->all->reports->client->loop) / 1000, now);
     char *message = arena_printf(a, "%s: preempting to accommodate a higher priority pod", e->scheduler);
-    json_set_cstr(a, c, "type", "DisruptionTarget");
-    json_set_cstr(a, c, "status", "True");
-    json_set_cstr(a, c, "reason", "PreemptionByScheduler");
-    json_set_cstr(a, c, "message", message ? message : "");
-    json_set_cstr(a, c, "lastTransitionTime", now);
-    json_append(a, json_array_at(a, json_object_at(a, patch, "status"), "conditions"), c);
+    const struct condition_update update = {
+        .type = "DisruptionTarget", .status = "True", .reason = "PreemptionByScheduler",
+        .message = message, .now = now};
+    condition_set(a, json_object_at(a, patch, "status"), &update);
     return patch;
 }
 

@@ -4,6 +4,7 @@
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
+#include "lib/codec/condition.h"
 #include "lib/codec/time.h"
 
 enum { NOTE_BYTES = 1024, NAME_PREFIX_BYTES = 200 }; /* of an Event */
@@ -121,14 +122,6 @@ void report_event(struct reports *r, const struct report_event *e)
     report_named_event(r, e, NULL);
 }
 
-static const struct json *scheduled_condition(const struct json *pod)
-{
-    for (struct json *c = json_first(json_path(pod, "status.conditions")); c; c = c->next)
-        if (cstr_eq(json_path_cstr(c, "type"), "PodScheduled"))
-            return c;
-    return NULL;
-}
-
 void report_unscheduled(struct reports *r, const struct object *o, const char *scheduler, const char *reason,
                         const char *message, const char *nominated, struct event_series *series)
 {
@@ -137,7 +130,7 @@ void report_unscheduled(struct reports *r, const struct object *o, const char *s
     struct report_about about = {o->namespace, o->name, o->uid};
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     struct json *pod = object_json(o, &a);
-    const struct json *said = scheduled_condition(pod);
+    const struct json *said = condition_find(pod, "PodScheduled");
     const struct report_event event = {about, NULL, scheduler, "Warning", "FailedScheduling", "Scheduling", message};
     if (!pod)
         return;
@@ -147,21 +140,15 @@ void report_unscheduled(struct reports *r, const struct object *o, const char *s
         event_series_repeat(series, r, &event);
         return;
     }
-    struct json *patch = json_new(&a, JSON_OBJECT), *c = json_new(&a, JSON_OBJECT);
+    struct json *patch = json_new(&a, JSON_OBJECT);
     struct json *status = json_object_at(&a, patch, "status");
-    bool was = cstr_eq(json_path_cstr(said, "status"), "False") &&
-               json_path_str(said, "lastTransitionTime").n; /* that of a gated pod has none */
     time_format(loop_realtime_ns(r->client->loop) / 1000, now);
     if (!cstr_eq(reason, "Unschedulable")) /* a binding that seemed to fail may have been made */
         json_set_path(&a, patch, "metadata.resourceVersion", json_clone(&a, json_path(pod, "metadata.resourceVersion")));
-    json_set_cstr(&a, c, "type", "PodScheduled");
-    if (json_path_i64(pod, "metadata.generation", 0))
-        json_set_i64(&a, c, "observedGeneration", json_path_i64(pod, "metadata.generation", 0));
-    json_set_cstr(&a, c, "status", "False");
-    json_set_cstr(&a, c, "reason", reason);
-    json_set_cstr(&a, c, "message", message);
-    json_set_cstr(&a, c, "lastTransitionTime", was ? json_path_cstr(said, "lastTransitionTime") : now);
-    json_append(&a, json_array_at(&a, status, "conditions"), c);
+    const struct condition_update update = {
+        .type = "PodScheduled", .status = "False", .reason = reason, .message = message,
+        .generation = json_path_i64(pod, "metadata.generation", 0), .now = now, .stored = said};
+    condition_set(&a, status, &update);
     json_set(&a, status, "nominatedNodeName", nominated[0] ? json_new_cstr(&a, nominated) : json_new(&a, JSON_NULL));
     if (a.failed || report_send(r, "PATCH", report_pod_path(&a, &about, "status"),
                                 "application/strategic-merge-patch+json", patch, NULL, NULL) < 0)

@@ -10,6 +10,7 @@
 #include "controlplane/api/object.h"
 #include "controlplane/api/server.h"
 #include "lib/base/str_buffer.h"
+#include "lib/codec/condition.h"
 #include "lib/codec/time.h"
 
 #include <stdio.h>
@@ -24,41 +25,23 @@ static void patched(void *ctx, const struct client_reply *r)
     (void)r; /* it is looked at again soon */
 }
 
-static const struct json *condition_of(const struct json *object)
-{
-    for (const struct json *c = json_first(json_path(object, "status.conditions")); c; c = c->next)
-        if (str_is(json_path_str(c, "type"), "Available"))
-            return c;
-    return NULL;
-}
-
 static void write_condition(struct aggregate *g)
 {
     struct api *api = aggregate_api(g);
     struct arena a CLEANUP_ARENA;
     char now[TIME_TEXT];
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    const char *status = g->available ? "True" : "False";
     const struct json *object = object_load(api, &a, "apiregistration.k8s.io", "apiservices",
-                                            STR(""), str_of(g->name), NULL),
-                      *was = condition_of(object);
-    bool same = str_is(json_path_str(was, "status"), status);
-    if (!object || (same && str_is(json_path_str(was, "reason"), g->reason) &&
-                    str_is(json_path_str(was, "message"), g->message)))
-        return;
-    struct json *patch = json_new(&a, JSON_OBJECT), *c = json_new(&a, JSON_OBJECT);
+                                            STR(""), str_of(g->name), NULL);
+    struct json *patch = json_new(&a, JSON_OBJECT), *status = json_object_at(&a, patch, "status");
+    if (json_path(object, "status.conditions"))
+        json_set(&a, status, "conditions", json_clone(&a, json_path(object, "status.conditions")));
     time_format(api_now_us(api), now);
-    json_set_cstr(&a, c, "type", "Available");
-    json_set_cstr(&a, c, "status", status);
-    json_set_cstr(&a, c, "reason", g->reason);
-    json_set_cstr(&a, c, "message", g->message);
-    json_set_cstr(&a, c, "lastTransitionTime",
-                  same ? json_path_cstr(was, "lastTransitionTime") : now);
-    struct json *list = json_array_at(&a, json_object_at(&a, patch, "status"), "conditions");
-    for (const struct json *m = json_first(json_path(object, "status.conditions")); m; m = m->next)
-        json_append(&a, list, m == was ? c : json_clone(&a, m));
-    if (!was)
-        json_append(&a, list, c);
+    const struct condition_update update = {
+        .type = "Available", .status = condition_status(g->available), .reason = g->reason,
+        .message = g->message, .now = now};
+    if (!object || !condition_set(&a, status, &update))
+        return;
     const char *path =
         arena_printf(&a, "/apis/apiregistration.k8s.io/v1/apiservices/%s/status", g->name);
     struct client *client = aggregates_client(api);

@@ -8,6 +8,7 @@
 #include "controlplane/api/object.h"
 #include "controlplane/api/server.h"
 #include "lib/base/map.h"
+#include "lib/codec/condition.h"
 #include "lib/codec/time.h"
 
 enum { OWN_BYTES = 16 * 1024 * 1024 };
@@ -79,15 +80,13 @@ static void make(struct api *api, struct arena *a, struct schema_group_version g
 static void say_available(struct api *api, struct arena *a, const char *name)
 {
     struct client *client = aggregates_client(api);
-    struct json *o = json_new(a, JSON_OBJECT), *c = json_new(a, JSON_OBJECT);
+    struct json *o = json_new(a, JSON_OBJECT);
     char now[TIME_TEXT];
     time_format(api_now_us(api), now);
-    json_set_cstr(a, c, "type", "Available");
-    json_set_cstr(a, c, "status", "True");
-    json_set_cstr(a, c, "lastTransitionTime", now);
-    json_set_cstr(a, c, "reason", "Local");
-    json_set_cstr(a, c, "message", "Local APIServices are always available");
-    json_append(a, json_array_at(a, json_object_at(a, o, "status"), "conditions"), c);
+    const struct condition_update update = {
+        .type = "Available", .status = "True", .reason = "Local",
+        .message = "Local APIServices are always available", .now = now};
+    condition_set(a, json_object_at(a, o, "status"), &update);
     const char *path = arena_printf(a, "%s/%s/status", collection, name);
     if (client && path && !a->failed)
         (void)!client_send_json(client, "PATCH", path, "application/merge-patch+json", o, sent,

@@ -7,7 +7,6 @@
 /* names.c: status of w->object */
 void definition_set_condition(struct write *w, const char *type, bool is, const char *reason,
                               const char *message);
-void definition_drop_condition(struct write *w, const char *type);
 void definition_settle_names(struct write *w);
 bool definition_is_established(const struct json *object);
 

@@ -8,44 +8,16 @@
 
 #include "controlplane/api/crd/list_index.h"
 #include "lib/base/map.h"
+#include "lib/codec/condition.h"
 #include "lib/codec/time.h"
-
-static struct json *condition_at(struct write *w, struct json *status, const char *type)
-{
-    struct json *list = json_array_at(w->a, status, "conditions");
-    for (struct json *c = json_first(list); c; c = c->next)
-        if (str_is(json_path_str(c, "type"), type))
-            return c;
-    return NULL;
-}
 
 void definition_set_condition(struct write *w, const char *type, bool is, const char *reason,
                               const char *message)
 {
-    struct json *status = json_object_at(w->a, w->object, "status");
-    struct json *c = condition_at(w, status, type);
-    const char *value = is ? "True" : "False";
-    bool same = c && str_is(json_path_str(c, "status"), value);
-    if (!c) {
-        c = json_append(w->a, json_get(status, "conditions"), json_new(w->a, JSON_OBJECT));
-        json_set_cstr(w->a, c, "type", type);
-    }
-    json_set_cstr(w->a, c, "status", value);
-    if (!same)
-        json_set_cstr(w->a, c, "lastTransitionTime", w->now);
-    json_set_cstr(w->a, c, "reason", reason);
-    json_set_cstr(w->a, c, "message", message);
-}
-
-void definition_drop_condition(struct write *w, const char *type)
-{
-    struct json *list = json_path(w->object, "status.conditions");
-    uint32_t i = 0;
-    for (struct json *c = json_first(list); c; c = c->next, i++)
-        if (str_is(json_path_str(c, "type"), type)) {
-            json_remove_at(list, i);
-            return;
-        }
+    const struct condition_update update = {
+        .type = type, .status = condition_status(is), .reason = reason, .message = message,
+        .now = w->now};
+    condition_set(w->a, json_object_at(w->a, w->object, "status"), &update);
 }
 
 /* ---- names ---- */

@@ -5,6 +5,7 @@
 #include "controlplane/api/object.h"
 #include "controlplane/api/server.h"
 #include "lib/base/str_buffer.h"
+#include "lib/codec/condition.h"
 #include "lib/codec/time.h"
 
 #define GROUP   "flowcontrol.apiserver.k8s.io"
@@ -39,7 +40,7 @@ void flow_dangling_free(struct flow_dangling *d)
     mem_free(d);
 }
 
-/* The condition as it ought to be, or NULL when it is there already. */
+/* A status with the condition as it ought to be, or NULL when it is there already. */
 static struct json *wanted(struct flow_dangling *d, const struct json *schema)
 {
     struct arena *a = &d->arena;
@@ -52,20 +53,17 @@ static struct json *wanted(struct flow_dangling *d, const struct json *schema)
                      "This FlowSchema references the PriorityLevelConfiguration object named \"" STR_FMT
                      "\" %s",
                      STR_ARG(level), there ? "and it exists" : "but there is no such object");
-    const struct json *c = json_first(json_path(schema, "status.conditions"));
-    while (c && !str_is(json_path_str(c, "type"), "Dangling"))
-        c = c->next;
+    const struct json *c = condition_find(schema, "Dangling");
     if (!message || (str_is(json_path_str(c, "status"), status) &&
                      str_is(json_path_str(c, "message"), message)))
         return NULL;
     char now[40];
     time_format(api_now_us(d->api), now);
     struct json *to = json_new(a, JSON_OBJECT);
-    json_set_cstr(a, to, "type", "Dangling");
-    json_set_cstr(a, to, "status", status);
-    json_set_cstr(a, to, "lastTransitionTime", now);
-    json_set_cstr(a, to, "reason", there ? "Found" : "NotFound");
-    json_set_cstr(a, to, "message", message);
+    const struct condition_update update = {
+        .type = "Dangling", .status = status, .reason = there ? "Found" : "NotFound",
+        .message = message, .now = now, .stored = c};
+    condition_set(a, to, &update);
     return to;
 }
 
@@ -78,7 +76,7 @@ static void on_reply(void *ctx, const struct client_reply *r)
     loop_timer_set(d->api->loop, &d->timer, r->rc < 0 ? RETRY_MS : 0);
 }
 
-static int send(struct flow_dangling *d, const char *name, struct json *condition)
+static int send(struct flow_dangling *d, const char *name, struct json *status)
 {
     struct arena *a = &d->arena;
     struct json *body = json_new(a, JSON_OBJECT);
@@ -88,7 +86,7 @@ static int send(struct flow_dangling *d, const char *name, struct json *conditio
     json_set_cstr(a, body, "apiVersion", GROUP "/v1");
     json_set_cstr(a, body, "kind", "FlowSchema");
     json_set_cstr(a, json_object_at(a, body, "metadata"), "name", name);
-    json_append(a, json_array_at(a, json_object_at(a, body, "status"), "conditions"), condition);
+    json_set(a, body, "status", status);
     json_write(&text, body);
     if (a->failed || text.failed)
         return -E_NOMEM;
@@ -106,14 +104,14 @@ static bool look(void *ctx, struct store_value *v)
 {
     struct flow_dangling *d = ctx;
     struct str key = store_value_key(v), ns, name;
-    struct json *schema, *condition = NULL;
+    struct json *schema, *status = NULL;
     STR_MUST_COPY(d->after, sizeof d->after, key);
     arena_clear(&d->arena);
     object_key_split(key, false, &ns, &name);
     if (json_parse(&d->arena, store_value_bytes(v), NULL, &schema, NULL) == 0)
-        condition = wanted(d, schema);
-    const char *text = condition ? arena_strndup(&d->arena, name.p, name.n) : NULL;
-    if (text && send(d, text, condition) < 0)
+        status = wanted(d, schema);
+    const char *text = status ? arena_strndup(&d->arena, name.p, name.n) : NULL;
+    if (text && send(d, text, status) < 0)
         d->again = true;
     return d->call == NULL;
 }

@@ -10,6 +10,7 @@
 #include "controlplane/api/server.h"
 #include "controlplane/api/status.h"
 #include "controlplane/api/write.h"
+#include "lib/codec/condition.h"
 #include "lib/codec/time.h"
 
 enum { DISRUPTED_MOST = 2000, RETRY_S = 10 };
@@ -123,18 +124,10 @@ static int refuse(struct budget *b, int retry_s, const char *cause)
                        "Cannot evict pod as it would violate the pod's disruption budget.");
 }
 
-static struct json *condition_of(const struct json *object, const char *type)
-{
-    struct json *c = json_first(json_path(object, "status.conditions"));
-    while (c && !str_is(json_path_str(c, "type"), type))
-        c = c->next;
-    return c;
-}
-
 /* After a failed sync the counts are those of an earlier one. */
 static const char *why_exhausted(struct arena *a, const struct json *budget)
 {
-    const struct json *condition = condition_of(budget, "DisruptionAllowed");
+    const struct json *condition = condition_find(budget, "DisruptionAllowed");
     const char *name = json_path_cstr(budget, "metadata.name");
     const long long healthy = json_path_i64(budget, "status.currentHealthy", 0),
                     wanted = json_path_i64(budget, "status.desiredHealthy", 0);
@@ -172,11 +165,12 @@ static int spend(struct budget *b)
     buf_init(&text, LIMIT_OBJECT_BYTES);
     time_format(w->now_us, now);
     json_set_i64(w->a, status, "disruptionsAllowed", json_path_i64(status, "disruptionsAllowed", 0) - 1);
-    struct json *condition = condition_of(b->tree, "DisruptionAllowed");
+    struct json *condition = condition_find(b->tree, "DisruptionAllowed");
     if (condition && json_path_i64(status, "disruptionsAllowed", 0) == 0) {
-        json_set_cstr(w->a, condition, "status", "False");
-        json_set_cstr(w->a, condition, "reason", "InsufficientPods");
-        json_set_cstr(w->a, condition, "lastTransitionTime", now);
+        const struct condition_update update = {
+            .type = "DisruptionAllowed", .status = "False", .reason = "InsufficientPods",
+            .message = json_path_cstr(condition, "message"), .now = now};
+        condition_set(w->a, status, &update);
     }
     json_set_key(w->a, json_object_at(w->a, status, "disruptedPods"), w->name, json_new_cstr(w->a, now));
     json_write(&text, b->tree);
@@ -190,7 +184,7 @@ static int spend(struct budget *b)
 
 static bool is_ready(const struct json *pod)
 {
-    return str_is(json_path_str(condition_of(pod, "Ready"), "status"), "True");
+    return str_is(json_path_str(condition_find(pod, "Ready"), "status"), "True");
 }
 
 /* A pod that is not ready is no loss, where its budget says so or has enough others. */
@@ -226,15 +220,10 @@ int eviction_admit(struct write *w)
 /* Why it ends, for those who look at its status (KEP-3329). */
 void eviction_mark(struct write *w)
 {
-    struct json *list = json_array_at(w->a, json_object_at(w->a, w->object, "status"), "conditions");
-    struct json *c = condition_of(w->object, "DisruptionTarget");
-    if (!c)
-        json_set_cstr(w->a, c = json_append(w->a, list, json_new(w->a, JSON_OBJECT)), "type", "DisruptionTarget");
-    if (!str_is(json_path_str(c, "status"), "True"))
-        json_set_cstr(w->a, c, "lastTransitionTime", w->now);
-    json_set_cstr(w->a, c, "status", "True");
-    json_set_cstr(w->a, c, "reason", "EvictionByEvictionAPI");
-    json_set_cstr(w->a, c, "message", "Eviction API: evicting");
+    const struct condition_update update = {
+        .type = "DisruptionTarget", .status = "True", .reason = "EvictionByEvictionAPI",
+        .message = "Eviction API: evicting", .now = w->now};
+    condition_set(w->a, json_object_at(w->a, w->object, "status"), &update);
 }
 
 void eviction_answer(struct api_request *r)

@@ -7,6 +7,7 @@
 #include "controlplane/api/verbs/scale.h"
 #include "controlplane/api/write.h"
 #include "lib/base/str_buffer.h"
+#include "lib/codec/condition.h"
 #include "lib/codec/json_index.h"
 #include "lib/codec/json_lazy.h"
 #include "lib/codec/selector_text.h"
@@ -22,26 +23,6 @@ static void answer_created(struct write *w, struct str stored, int64_t revision)
         reply_tree(w->r, 201, s);
     else
         fail_memory(w->r);
-}
-
-static void set_condition(struct write *w, const char *type, const char *state)
-{
-    struct json *list =
-        json_array_at(w->a, json_object_at(w->a, w->object, "status"), "conditions");
-    struct json *c = NULL;
-    for (struct json *m = json_first(list); m; m = m->next)
-        if (str_is(json_path_str(m, "type"), type))
-            c = m;
-    if (!c) {
-        c = json_append(w->a, list, json_new(w->a, JSON_OBJECT));
-        json_set_cstr(w->a, c, "type", type);
-    }
-    if (cstr_eq(json_path_cstr(c, "status"), state))
-        return;
-    json_set_cstr(w->a, c, "status", state);
-    json_set_cstr(w->a, c, "lastTransitionTime", w->now);
-    json_remove(c, "reason");
-    json_remove(c, "message");
 }
 
 /* A binding's labels and annotations become the pod's. */
@@ -114,7 +95,8 @@ static void bind(struct api_request *r)
         refuse_binding(r, w->name, why);
     } else {
         w->object = json_clone_nodes(w->a, w->old);
-        set_condition(w, "PodScheduled", "True");
+        const struct condition_update update = {.type = "PodScheduled", .status = "True", .now = w->now};
+        condition_set(w->a, json_object_at(w->a, w->object, "status"), &update);
         json_remove(json_get(w->object, "status"), "nominatedNodeName");
         w->view = binding;
         w->show_view = manager_show_posted;

@@ -15,6 +15,7 @@
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "kube/machine_api/node_certificates.h"
+#include "lib/codec/condition.h"
 #include "lib/codec/pem.h"
 #include "lib/port/credentials.h"
 #include "lib/port/crypto.h"
@@ -163,14 +164,10 @@ static int ask_review(struct certificates *c, struct arena *a, const char *key,
 static void set_condition(struct arena *a, struct json *request, const char *type,
                           const char *reason, const char *message, const char *now)
 {
-    struct json *list = json_array_at(a, json_object_at(a, request, "status"), "conditions");
-    struct json *c = json_append(a, list, json_new(a, JSON_OBJECT));
-    json_set_cstr(a, c, "type", type);
-    json_set_cstr(a, c, "status", "True");
-    json_set_cstr(a, c, "reason", reason);
-    json_set_cstr(a, c, "message", message);
-    json_set_cstr(a, c, "lastUpdateTime", now);
-    json_set_cstr(a, c, "lastTransitionTime", now);
+    const struct condition_update update = {
+        .type = type, .status = "True", .reason = reason, .message = message, .now = now,
+        .other_time = CONDITION_UPDATE_TIME};
+    condition_set(a, json_object_at(a, request, "status"), &update);
 }
 
 static void write_part(struct certificates *c, struct plan *p, struct arena *a,

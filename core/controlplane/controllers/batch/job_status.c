@@ -5,6 +5,7 @@
  * successes what the uid does. Source: KEP-2307.
  */
 #include "controlplane/controllers/batch/job.h"
+#include "lib/codec/condition.h"
 
 const struct json *job_condition(const struct json *job, const char *type)
 {
@@ -14,28 +15,13 @@ const struct json *job_condition(const struct json *job, const char *type)
 
 bool job_condition_set(struct job_pass *j, const char *type, bool is_true, const char *reason, const char *message)
 {
-    struct arena *a = j->arena;
-    const char *status = is_true ? "True" : "False", *now = plan_now_text(j->plan);
-    struct json *list = json_array_at(a, j->status, "conditions"), *c = json_first(list);
-    while (c && !cstr_eq(json_path_cstr(c, "type"), type))
-        c = c->next;
-    if (!c && !is_true) {
-        if (!json_count(list))
-            json_remove(j->status, "conditions");
+    const struct json *c = condition_list_find(json_get(j->status, "conditions"), type);
+    const struct condition_update update = {
+        .type = type, .status = condition_status(is_true), .reason = reason, .message = message,
+        .now = plan_now_text(j->plan), .other_time = CONDITION_PROBE_TIME};
+    if (c ? cstr_eq(json_path_cstr(c, "status"), update.status) : !is_true)
         return false;
-    }
-    if (!c) {
-        c = json_append(a, list, json_new(a, JSON_OBJECT));
-        json_set_cstr(a, c, "type", type);
-    }
-    if (cstr_eq(json_path_cstr(c, "status"), status))
-        return false;
-    json_set_cstr(a, c, "status", status);
-    json_set_cstr(a, c, "lastProbeTime", now);
-    json_set_cstr(a, c, "lastTransitionTime", now);
-    json_set_cstr(a, c, "reason", reason);
-    json_set_cstr(a, c, "message", message);
-    return true;
+    return condition_set(j->arena, j->status, &update);
 }
 
 /* ---- what there is to count ---- */

@@ -1,6 +1,7 @@
 /* The status and the finalizer of NodeConfigurations. See rollout.h. */
 #include "controlplane/controllers/configuration/rollout.h"
 #include "controlplane/controllers/trial/trial.h"
+#include "lib/codec/condition.h"
 
 enum { MESSAGE_MAX = 1024 };
 
@@ -136,7 +137,6 @@ static void report_one(struct configuration_controller *c, const struct configur
     const char *message = describe(s, &g);
     int64_t generation = json_path_i64(object, "metadata.generation", 0);
     struct json *updated = json_clone(a, object), *status = json_object_at(a, updated, "status");
-    struct json *conditions = json_array_at(a, status, "conditions");
     message = message ? message : "";
     json_set_i64(a, status, "observedGeneration", generation);
     json_set_cstr(a, status, "phase", phase);
@@ -145,9 +145,13 @@ static void report_one(struct configuration_controller *c, const struct configur
         json_set_cstr(a, status, "message", message);
     json_set_i64(a, status, "totalNodes", g.total);
     json_set_i64(a, status, "updatedNodes", g.updated);
-    ctl_condition_put(a, conditions, "Applied", cstr_eq(phase, "Applied") ? "True" : "False", phase,
-                      g.failed ? message : "", plan_now_text(p));
-    json_set_i64(a, json_first(conditions), "observedGeneration", generation);
+    const struct condition_update update = {.type = "Applied",
+                                            .status = condition_status(cstr_eq(phase, "Applied")),
+                                            .reason = phase,
+                                            .message = g.failed ? message : "",
+                                            .generation = generation,
+                                            .now = plan_now_text(p)};
+    condition_set(a, status, &update);
     const char *path = arena_printf(a, NODE_CONFIGURATIONS_PATH "/%s/status",
                                     json_path_cstr(object, "metadata.name"));
     if (!path || (old && json_equal(old, status)))

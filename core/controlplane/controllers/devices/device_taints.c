@@ -8,6 +8,7 @@
 #include "kube/dra/devices.h"
 #include "lib/base/limits.h"
 #include "lib/base/str_buffer.h"
+#include "lib/codec/condition.h"
 #include "lib/codec/taint.h"
 
 #define NEVER INT64_MAX
@@ -197,15 +198,17 @@ static void settle_rule(struct device_taints *u, struct plan *p, const struct ob
     bool evicts = str_is(json_path_str(rule, "spec.taint.effect"), "NoExecute");
     size_t pods = t ? t->pods.count : 0;
     a->failed |= !t;
-    struct json *conditions = json_array_at(a, json_object_at(a, rule, "status"), "conditions");
     char *message = arena_printf(a, "%zu pod(s) %s.", pods,
                                  evicts ? "remain to be evicted"
                                         : "would be evicted with the effect NoExecute");
     char *path = client_path(a, DEVICES_GROUP, "v1", NULL, "devicetaintrules", o->name, "status");
     const char *reason = !evicts ? "NoEffect" : pods ? "PodsPendingEviction" : "Completed";
-    if (!a->failed &&
-        ctl_condition_put(a, conditions, "EvictionInProgress", evicts && pods ? "True" : "False",
-                          reason, message, plan_now_text(p)))
+    const struct condition_update update = {.type = "EvictionInProgress",
+                                            .status = condition_status(evicts && pods),
+                                            .reason = reason,
+                                            .message = message,
+                                            .now = plan_now_text(p)};
+    if (!a->failed && condition_set(a, json_object_at(a, rule, "status"), &update))
         plan_update(p, path, rule, u->rules);
 }
 

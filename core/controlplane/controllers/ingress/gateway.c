@@ -5,10 +5,10 @@
 
 enum { STATUS_ADDRESSES = 16, STATUS_CONDITIONS = 8 }; /* Gateway API's bounds */
 
-void condition_set(struct job *j, struct json *of, const char *type, bool holds, const char *reason,
-                   const char *message)
+void gateway_condition_set(struct job *j, struct json *of, const char *type, bool holds,
+                           const char *reason, const char *message)
 {
-    struct json *conditions = json_array_at(j->a, of, "conditions");
+    const struct json *conditions = json_get(of, "conditions");
     /* Gateway API forbids removing the conditions of others. */
     if (json_count(conditions) >= STATUS_CONDITIONS && !condition_list_find(conditions, type)) {
         job_problem(j, job_text(j,
@@ -17,16 +17,19 @@ void condition_set(struct job *j, struct json *of, const char *type, bool holds,
                                 type));
         return;
     }
-    ctl_condition_put(j->a, conditions, type, holds ? "True" : "False", reason,
-                      message ? message : "", plan_now_text(j->plan));
-    struct json *c = condition_list_find(conditions, type);
-    if (c)
-        job_copy(j, c, "observedGeneration", json_path(j->object, "metadata.generation"));
+    const struct condition_update update = {.type = type,
+                                            .status = condition_status(holds),
+                                            .reason = reason,
+                                            .message = message ? message : "",
+                                            .generation =
+                                                json_path_i64(j->object, "metadata.generation", 0),
+                                            .now = plan_now_text(j->plan)};
+    condition_set(j->a, of, &update);
 }
 
 void condition_put(struct job *j, struct json *of, const char *type, struct verdict v)
 {
-    condition_set(j, of, type, !v.reason, v.reason ? v.reason : type, v.message);
+    gateway_condition_set(j, of, type, !v.reason, v.reason ? v.reason : type, v.message);
 }
 
 const char *reference_namespace(const struct json *reference, const struct json *from)
@@ -282,8 +285,8 @@ static void add_listener(struct job *j, const struct json *listener, struct list
     condition_put(j, status, "Accepted", accepted);
     condition_put(j, status, "ResolvedRefs", references);
     condition_put(j, status, "Programmed", (struct verdict){why ? "Invalid" : NULL, why});
-    condition_set(j, status, "Conflicted", conflict.reason,
-                  conflict.reason ? conflict.reason : "NoConflicts", conflict.message);
+    gateway_condition_set(j, status, "Conflicted", conflict.reason,
+                          conflict.reason ? conflict.reason : "NoConflicts", conflict.message);
     counts->accepted += !accepted.reason;
     counts->programmed += !why;
 }
@@ -328,8 +331,8 @@ void gateway_job(struct job *j)
         add_listener(j, listener, &counts);
     if (!v.reason && (!counts.accepted || counts.accepted < json_count(listeners)))
         v = (struct verdict){"ListenersNotValid", "See status.listeners"};
-    condition_set(j, j->status, "Accepted", counts.accepted, v.reason ? v.reason : "Accepted",
-                  v.message);
+    gateway_condition_set(j, j->status, "Accepted", counts.accepted,
+                          v.reason ? v.reason : "Accepted", v.message);
     if (counts.accepted)
         v = add_addresses(j);
     if (!counts.programmed)

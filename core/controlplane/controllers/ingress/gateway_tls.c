@@ -1,6 +1,7 @@
 /* A Gateway's spec.tls: how it validates clients, and what it presents to backends. Source: GEP-91,
  * GEP-3155. */
 #include "controlplane/controllers/ingress/routing.h"
+#include "lib/codec/condition.h"
 #include "lib/port/crypto.h"
 
 #define INSECURE_CONDITION "InsecureFrontendValidationMode"
@@ -89,14 +90,6 @@ struct verdict gateway_identity(struct job *j, const struct json *gateway,
     return (struct verdict){why ? invalid : NULL, why};
 }
 
-static void condition_remove(struct json *status, const char *type)
-{
-    struct json *conditions = json_get(status, "conditions");
-    for (uint32_t i = json_count(conditions); i-- > 0;)
-        if (str_is(json_path_str(json_at(conditions, i), "type"), type))
-            json_remove_at(conditions, i);
-}
-
 void gateway_tls_conditions(struct job *j)
 {
     struct backend_tls_spec unused = {0};
@@ -109,8 +102,8 @@ void gateway_tls_conditions(struct job *j)
                         "spec.tls.frontend applies only to HTTPS listeners, not to TLS listeners");
     }
     if (optional)
-        condition_set(j, j->status, INSECURE_CONDITION, true, "ConfigurationChanged",
-                      "Clients without a valid certificate are accepted");
+        gateway_condition_set(j, j->status, INSECURE_CONDITION, true, "ConfigurationChanged",
+                              "Clients without a valid certificate are accepted");
     else
         condition_remove(j->status, INSECURE_CONDITION);
     if (json_get(json_get(j->object, "spec"), "tls"))

@@ -205,8 +205,8 @@ static void report_sharing(struct job *j, bool intended)
 {
     const char *other = claim_first_user(j, NODE_ADDRESSES, true);
     if (!other) {
-        condition_set(j, j->status, SHARED_CONDITION, false, "NodeAddresses",
-                      "The Gateway is alone at the nodes' addresses");
+        gateway_condition_set(j, j->status, SHARED_CONDITION, false, "NodeAddresses",
+                              "The Gateway is alone at the nodes' addresses");
         return;
     }
     const char *message =
@@ -215,7 +215,7 @@ static void report_sharing(struct job *j, bool intended)
                  "the routes of both. For an address of its own, set spec.addresses, or create an "
                  "AddressPool and annotate the Gateway with " DEDICATED_ADDRESS "=dedicated",
                  other);
-    condition_set(j, j->status, SHARED_CONDITION, true, "NodeAddresses", message);
+    gateway_condition_set(j, j->status, SHARED_CONDITION, true, "NodeAddresses", message);
     if (!intended)
         job_problem(j, message);
 }
@@ -239,8 +239,8 @@ void gateway_place(struct job *j)
         return;
     }
     dedicate(j);
-    condition_set(j, j->status, SHARED_CONDITION, false, DEDICATED_REASON,
-                  "The Gateway's routes are served only at its own addresses");
+    gateway_condition_set(j, j->status, SHARED_CONDITION, false, DEDICATED_REASON,
+                          "The Gateway's routes are served only at its own addresses");
 }
 
 static bool class_is_dedicated(const struct json *class)

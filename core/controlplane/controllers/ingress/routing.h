@@ -286,8 +286,8 @@ void gateway_job(struct job *j);
 void route_job(struct job *j);
 /* of: what has the conditions. Their reason is `type` where all is well. */
 void condition_put(struct job *j, struct json *of, const char *type, struct verdict v);
-void condition_set(struct job *j, struct json *of, const char *type, bool holds, const char *reason,
-                   const char *message);
+void gateway_condition_set(struct job *j, struct json *of, const char *type, bool holds,
+                           const char *reason, const char *message);
 struct verdict parameters_check(const struct json *reference); /* a parametersRef, or NULL */
 const char *reference_namespace(const struct json *reference, const struct json *from);
 /* kind: of the core group. Whether it is that, and the object `from` may name it. */

@@ -11,6 +11,7 @@
 #include "lib/base/map.h"
 #include "controlplane/controllers/ctl_int.h"
 #include "controlplane/controllers/nodes/node_zones.h"
+#include "lib/codec/condition.h"
 
 enum { GRACE_MS = 50 * 1000, STARTUP_GRACE_MS = 60 * 1000, CHECK_MS = 5000 };
 
@@ -208,10 +209,12 @@ static void mark_unknown(struct lifecycle *l, struct arena *a, struct plan *p, c
         const struct json *have = ctl_condition(copy, types[i]);
         if (cstr_eq(json_path_cstr(have, "status"), "Unknown"))
             continue;
-        changed |= ctl_condition_put(a, conditions, types[i], "Unknown",
-                                     have ? "NodeStatusUnknown" : "NodeStatusNeverUpdated",
-                                     have ? "Kubelet stopped posting node status." : "Kubelet never posted node status.",
-                                     plan_now_text(p));
+        const struct condition_update update = {
+            .type = types[i], .status = "Unknown",
+            .reason = have ? "NodeStatusUnknown" : "NodeStatusNeverUpdated",
+            .message = have ? "Kubelet stopped posting node status." : "Kubelet never posted node status.",
+            .now = plan_now_text(p)};
+        changed |= condition_set(a, status, &update);
     }
     for (struct json *c = json_first(conditions); c; c = c->next)
         if (!ctl_condition(node, json_path_cstr(c, "type")))
@@ -238,10 +241,8 @@ static bool mark_pod(void *ctx, struct object *o)
     if (!pod || !ctl_pod_ready(pod))
         return true;
     struct json *body = json_new(m->arena, JSON_OBJECT), *status = json_object_at(m->arena, body, "status");
-    struct json *c = json_append(m->arena, json_array_at(m->arena, status, "conditions"), json_new(m->arena, JSON_OBJECT));
-    json_set_cstr(m->arena, c, "type", "Ready");
-    json_set_cstr(m->arena, c, "status", "False");
-    json_set_cstr(m->arena, c, "lastTransitionTime", plan_now_text(m->plan));
+    const struct condition_update update = {.type = "Ready", .status = "False", .now = plan_now_text(m->plan)};
+    condition_set(m->arena, status, &update);
     json_set_path(m->arena, body, "metadata.uid", json_new_cstr(m->arena, o->uid));
     char *path = ctl_object_path(m->arena, NULL, "v1", "pods", pod, "status");
     if (path)

@@ -33,7 +33,8 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     if (rc < 0)
         return err_set(err, -rc, "key: %s", err_text(rc));
     const struct object *o = cache_get(u->pods, ns, name);
-    struct json *pod = object_json(o, a), *c = (struct json *)pending_disruption(o, pod);
+    struct json *pod = object_json(o, a);
+    const struct json *c = pending_disruption(o, pod);
     const char *path = client_path(a, NULL, "v1", ns, "pods", name, "status");
     if (!c || !path)
         return 0;
@@ -43,11 +44,12 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
         plan_requeue(p, 1000 * (left_s < STALE_AFTER_S ? left_s : STALE_AFTER_S));
         return 0;
     }
-    json_set_cstr(a, c, "status", "False");
-    json_set_cstr(a, c, "lastTransitionTime", plan_now_text(p));
-    json_set(a, c, "observedGeneration", json_clone(a, json_path(pod, "metadata.generation")));
-    json_remove(c, "reason");
-    json_remove(c, "message");
+    const struct condition_update update = {.type = "DisruptionTarget",
+                                            .status = "False",
+                                            .generation =
+                                                json_path_i64(pod, "metadata.generation", 0),
+                                            .now = plan_now_text(p)};
+    condition_set(a, json_get(pod, "status"), &update);
     plan_update(p, path, pod, u->pods);
     return 0;
 }

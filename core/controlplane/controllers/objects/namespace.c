@@ -13,6 +13,7 @@
 #include "controlplane/controllers/objects/garbage.h"
 #include "controlplane/controllers/objects/remote_objects.h"
 #include "lib/base/limits.h"
+#include "lib/codec/condition.h"
 
 #define FINALIZER "kubernetes"
 
@@ -210,14 +211,18 @@ static bool write_conditions(struct pass *s)
          summary(a, &s->finalizers, "Some content in the namespace has finalizers remaining", "in"),
          "ContentHasNoFinalizers", "All content-preserving finalizers finished"},
     };
-    struct json *list = json_array_at(a, json_object_at(a, s->tree, "status"), "conditions");
+    struct json *status = json_object_at(a, s->tree, "status");
     const char *path = client_path(a, NULL, "v1", NULL, "namespaces", s->ns, "status");
     bool changed = false;
     for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
         const bool bad = all[i].message != NULL;
-        changed |= ctl_condition_put(
-            a, list, all[i].type, bad ? "True" : "False", bad ? all[i].reason : all[i].good_reason,
-            bad ? all[i].message : all[i].good_message, plan_now_text(s->plan));
+        const struct condition_update update = {.type = all[i].type,
+                                                .status = condition_status(bad),
+                                                .reason = bad ? all[i].reason : all[i].good_reason,
+                                                .message =
+                                                    bad ? all[i].message : all[i].good_message,
+                                                .now = plan_now_text(s->plan)};
+        changed |= condition_set(a, status, &update);
     }
     if (changed && path)
         plan_update(s->plan, path, s->tree, s->unit->namespaces);

@@ -180,7 +180,7 @@ static void report(struct migrator *u, struct plan *p, struct json *migration, c
                    const char *message)
 {
     struct arena *a = plan_arena(p);
-    struct json *list = json_array_at(a, json_object_at(a, migration, "status"), "conditions");
+    struct json *status = json_object_at(a, migration, "status");
     bool running = cstr_eq(type, "Running");
     const char *reason =
         arena_printf(a, "StorageVersionMigration%s", running ? "InProgress" : type);
@@ -188,9 +188,14 @@ static void report(struct migrator *u, struct plan *p, struct json *migration, c
                                  migration, "status");
     if (!path || !reason || !message)
         return;
+    const char *now = plan_now_text(p);
+    const struct condition_update stopped = {
+        .type = "Running", .status = "False", .reason = reason, .message = "", .now = now};
+    const struct condition_update update = {
+        .type = type, .status = "True", .reason = reason, .message = message, .now = now};
     if (!running)
-        ctl_condition_put(a, list, "Running", "False", reason, "", plan_now_text(p));
-    if (ctl_condition_put(a, list, type, "True", reason, message, plan_now_text(p)))
+        condition_set(a, status, &stopped);
+    if (condition_set(a, status, &update))
         plan_update(p, path, migration, u->migrations);
 }
 

@@ -9,14 +9,17 @@
 #include "controlplane/controllers/scaling/hpa.h"
 
 #include "lib/base/limits.h"
+#include "lib/codec/condition.h"
 #include "lib/codec/quantity.h"
 
 enum { HISTORY_BYTES = 64 * 1024 };
 
 void hpa_condition_set(struct hpa_look *l, const char *type, bool is_true, const char *reason, const char *message)
 {
-    ctl_condition_put(l->arena, json_array_at(l->arena, l->status, "conditions"), type, is_true ? "True" : "False", reason,
-                      message ? message : "", plan_now_text(l->plan));
+    const struct condition_update update = {
+        .type = type, .status = condition_status(is_true), .reason = reason,
+        .message = message ? message : "", .now = plan_now_text(l->plan)};
+    condition_set(l->arena, l->status, &update);
 }
 
 void hpa_event(struct hpa_look *l, const char *type, const char *reason, const char *message)

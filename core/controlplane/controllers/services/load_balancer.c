@@ -139,23 +139,15 @@ static void make_promises(struct balancer_job *j)
 
 /* ---- the status ---- */
 
-void balancer_condition_remove(struct balancer_job *j, const char *type)
-{
-    struct json *conditions = json_get(j->status, "conditions");
-    for (uint32_t i = json_count(conditions); i-- > 0;) {
-        if (!cstr_eq(json_path_cstr(json_at(conditions, i), "type"), type))
-            continue;
-        json_remove_at(conditions, i);
-        if (!json_count(conditions))
-            json_remove(j->status, "conditions");
-    }
-}
-
 void balancer_condition_put(struct balancer_job *j, const char *type, bool holds,
                             const char *reason, const char *message)
 {
-    ctl_condition_put(j->a, json_array_at(j->a, j->status, "conditions"), type,
-                      holds ? "True" : "False", reason, message, plan_now_text(j->plan));
+    const struct condition_update update = {.type = type,
+                                            .status = condition_status(holds),
+                                            .reason = reason,
+                                            .message = message,
+                                            .now = plan_now_text(j->plan)};
+    condition_set(j->a, j->status, &update);
 }
 
 struct json *balancer_add_address(struct balancer_job *j, const char *ip, const char *mode)
@@ -203,10 +195,10 @@ static void decide(struct balancer_job *j)
     if (next != PROVIDER_OTHER)
         json_remove(json_get(j->status, "loadBalancer"), "ingress");
     if (next != PROVIDER_POOL)
-        balancer_condition_remove(j, ADDRESS_POOL_CONDITION);
+        condition_remove(j->status, ADDRESS_POOL_CONDITION);
     if (next != PROVIDER_NODES) {
-        balancer_condition_remove(j, NODE_PORTS_CONDITION);
-        balancer_condition_remove(j, NODE_ADDRESSES_CONDITION);
+        condition_remove(j->status, NODE_PORTS_CONDITION);
+        condition_remove(j->status, NODE_ADDRESSES_CONDITION);
     }
     if (next == PROVIDER_POOL)
         pool_addresses_assign(j);

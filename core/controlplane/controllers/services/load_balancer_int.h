@@ -74,7 +74,6 @@ void balancer_enqueue(struct balancers *u, const char *index_value);
 const char *balancer_token(const char *prefix, struct str name, char ret_token[LB_TOKEN_BYTES]);
 /* True: another Service may be taking it, and the job is blocked until that is known. */
 bool balancer_await(struct balancer_job *j, const char *index_value);
-void balancer_condition_remove(struct balancer_job *j, const char *type);
 void balancer_condition_put(struct balancer_job *j, const char *type, bool holds,
                             const char *reason, const char *message);
 /* A new entry of status.loadBalancer.ingress. */

@@ -343,7 +343,7 @@ static void assign(struct listing *l, enum cluster_switch mode)
     if (l->reserved.n)
         balancer_condition_put(j, NODE_PORTS_CONDITION, true, "Reserved", l->reserved.p);
     else
-        balancer_condition_remove(j, NODE_PORTS_CONDITION);
+        condition_remove(j->status, NODE_PORTS_CONDITION);
     balancer_condition_put(j, NODE_ADDRESSES_CONDITION, l->serving, reason, message);
     if (!cstr_eq(message,
                  json_path_cstr(condition_find(j->service, NODE_ADDRESSES_CONDITION), "message")))
@@ -353,8 +353,8 @@ static void assign(struct listing *l, enum cluster_switch mode)
 
 static void decline(struct balancer_job *j, const char *type, const char *reason, const char *why)
 {
-    balancer_condition_remove(j, NODE_PORTS_CONDITION);
-    balancer_condition_remove(j, NODE_ADDRESSES_CONDITION);
+    condition_remove(j->status, NODE_PORTS_CONDITION);
+    condition_remove(j->status, NODE_ADDRESSES_CONDITION);
     /* An event is lost with a write that fails, and the job comes again after the write. */
     if (json_equal(j->status, json_get(j->service, "status")))
         ctl_tell_once(&j->u->told, j->plan, j->service, type, reason, LB_COMPONENT, why);

@@ -83,7 +83,7 @@ void pinned_address_report(struct balancer_job *j, bool provided, bool requested
     const struct json *pin = pinned_address_annotation(j->service);
     const struct json *ingress = json_path(j->status, "loadBalancer.ingress");
     if (!pin || !provided || !json_count(ingress)) {
-        balancer_condition_remove(j, PINNED_CONDITION);
+        condition_remove(j->status, PINNED_CONDITION);
         return;
     }
     const char *message =

@@ -5,6 +5,7 @@
  */
 #include "lib/base/limits.h"
 #include "controlplane/controllers/ctl_int.h"
+#include "lib/codec/condition.h"
 #include "lib/port/net_prefix.h"
 
 #define FINALIZER "networking.k8s.io/service-cidr-finalizer"
@@ -131,14 +132,10 @@ static int set_ready(struct arena *a, struct json *cidr, const char *reason, con
     const struct json *is = ctl_condition(cidr, "Ready");
     if (cstr_eq(json_path_cstr(is, "status"), status) && (!problem || cstr_eq(json_path_cstr(is, "message"), problem)))
         return 0;
-    struct json *list = json_new(a, JSON_ARRAY);
-    struct json *c = json_append(a, list, json_new(a, JSON_OBJECT));
-    json_set_cstr(a, c, "type", "Ready");
-    json_set_cstr(a, c, "status", status);
-    json_set_cstr(a, c, "lastTransitionTime", now);
-    json_set_cstr(a, c, "reason", problem ? reason : "");
-    json_set_cstr(a, c, "message", problem ? problem : "Kubernetes Service CIDR is ready");
-    json_set(a, json_object_at(a, cidr, "status"), "conditions", list);
+    const struct condition_update update = {
+        .type = "Ready", .status = status, .reason = problem ? reason : "",
+        .message = problem ? problem : "Kubernetes Service CIDR is ready", .now = now};
+    condition_set(a, json_object_at(a, cidr, "status"), &update);
     return 1;
 }
 

@@ -4,6 +4,7 @@
 
 #include "controlplane/controllers/upgrade/upgrade_int.h"
 #include "lib/base/str_buffer.h"
+#include "lib/codec/condition.h"
 
 /* The limits keep the object small, and the events few, with thousands of nodes. */
 enum { MESSAGE_BYTES = 768, NODE_MESSAGES_MAX = 200, EVENTS_MAX = 20 };
@@ -109,8 +110,12 @@ void upgrade_finish(struct upgrade_pass *pass, bool succeeded, const char *reaso
     const char *now = plan_now_text(pass->plan), *phase = succeeded ? "Succeeded" : "Failed";
     upgrade_set_phase(pass, phase, message);
     json_set_cstr(a, pass->status, "completionTime", now);
-    ctl_condition_put(a, json_array_at(a, pass->status, "conditions"),
-                      succeeded ? "Complete" : "Failed", "True", reason, message, now);
+    const struct condition_update update = {.type = succeeded ? "Complete" : "Failed",
+                                            .status = "True",
+                                            .reason = reason,
+                                            .message = message,
+                                            .now = now};
+    condition_set(a, pass->status, &update);
     upgrade_event(pass, !succeeded, phase, message);
 }
 

@@ -6,6 +6,7 @@
 #include "lib/base/limits.h"
 #include "controlplane/controllers/ctl_int.h"
 #include "kube/volume/storage.h"
+#include "lib/codec/condition.h"
 
 #define FINALIZER "kubernetes.io/pvc-protection"
 
@@ -70,10 +71,11 @@ static void report_use(struct protection *u, struct plan *p, struct json *claim,
     char *path = ctl_object_path(a, NULL, "v1", "persistentvolumeclaims", claim, "status");
     if (!path || cstr_eq(json_path_cstr(ctl_condition(claim, "Unused"), "status"), status))
         return;
-    ctl_condition_put(a, json_array_at(a, json_object_at(a, claim, "status"), "conditions"), "Unused", status,
-                      used ? "PodUsingPVC" : "NoPodsUsingPVC",
-                      used ? "A pod is currently referencing this PVC" : "No pods are currently referencing this PVC",
-                      plan_now_text(p));
+    const struct condition_update update = {
+        .type = "Unused", .status = status, .reason = used ? "PodUsingPVC" : "NoPodsUsingPVC",
+        .message = used ? "A pod is currently referencing this PVC" : "No pods are currently referencing this PVC",
+        .now = plan_now_text(p)};
+    condition_set(a, json_object_at(a, claim, "status"), &update);
     plan_update(p, path, claim, u->claims);
 }
 

@@ -1,5 +1,6 @@
 /* Status of a Deployment: counts, conditions Available and Progressing, the progress deadline. */
 #include "controlplane/controllers/workloads/deployment.h"
+#include "lib/codec/condition.h"
 
 static int64_t current_i64(const struct rollout *r, const char *path)
 {
@@ -23,44 +24,31 @@ static void put(struct arena *a, struct json *status, const char *key, int64_t v
         json_remove(status, key);
 }
 
-static void available_condition(struct rollout *r, struct json *conditions, int64_t available)
+static bool set_condition(struct rollout *r, struct condition_update update)
+{
+    update.now = update.now ? update.now : plan_now_text(r->plan);
+    update.other_time = CONDITION_UPDATE_TIME;
+    return condition_set(r->arena, json_object_at(r->arena, r->tree, "status"), &update);
+}
+
+static void available_condition(struct rollout *r, int64_t available)
 {
     bool enough = available >= r->replicas - r->max_unavailable;
-    ctl_condition_set(r->arena, conditions, "Available", enough ? "True" : "False",
-                      enough ? "MinimumReplicasAvailable" : "MinimumReplicasUnavailable",
-                      enough ? "Deployment has minimum availability."
-                             : "Deployment does not have minimum availability.",
-                      plan_now_text(r->plan));
+    set_condition(r, (struct condition_update){
+        .type = "Available", .status = condition_status(enough),
+        .reason = enough ? "MinimumReplicasAvailable" : "MinimumReplicasUnavailable",
+        .message = enough ? "Deployment has minimum availability." : "Deployment does not have minimum availability."});
 }
 
 /* ---- condition Progressing ---- */
 
 enum { NO_DEADLINE = INT32_MAX };
 
-static void remove_condition(struct json *conditions, const char *type)
-{
-    struct json *c = json_first(conditions);
-    for (uint32_t at = 0; c; c = c->next, at++)
-        if (cstr_eq(json_path_cstr(c, "type"), type)) {
-            json_remove_at(conditions, at);
-            return;
-        }
-}
-
 /* Progress is told by lastUpdateTime, also when nothing else changes. */
-static void set_progressing(struct rollout *r, struct json *conditions, const char *status, const char *reason,
-                            const char *message)
+static void set_progressing(struct rollout *r, const char *status, const char *reason, const char *message)
 {
-    const char *now = plan_now_text(r->plan);
-    ctl_condition_set(r->arena, conditions, "Progressing", status, reason, message ? message : "", now);
-    for (struct json *c = json_first(conditions); c; c = c->next)
-        if (cstr_eq(json_path_cstr(c, "type"), "Progressing"))
-            json_set_cstr(r->arena, c, "lastUpdateTime", now);
-}
-
-static struct json *conditions_of(struct rollout *r)
-{
-    return json_array_at(r->arena, json_object_at(r->arena, r->tree, "status"), "conditions");
+    set_condition(r, (struct condition_update){
+        .type = "Progressing", .status = status, .reason = reason, .message = message, .refresh = true});
 }
 
 static int64_t deadline(const struct rollout *r)
@@ -75,8 +63,10 @@ bool rollout_creating(struct rollout *r, const char *set_name)
         return failure;
     char *text = arena_printf(r->arena, "Failed to create new replica set \"%s\": %s", set_name, failure);
     char *path = ctl_object_path(r->arena, "apps", "v1", "deployments", r->tree, "status");
-    if (ctl_condition_set(r->arena, conditions_of(r), "Progressing", "False", "ReplicaSetCreateError", text ? text : "",
-                          plan_now_text(r->plan)) && path)
+    const struct condition_update update = {
+        .type = "Progressing", .status = "False", .reason = "ReplicaSetCreateError",
+        .message = text};
+    if (set_condition(r, update) && path)
         plan_update(r->plan, path, r->tree, r->ctl->deployments);
     return true;
 }
@@ -84,7 +74,7 @@ bool rollout_creating(struct rollout *r, const char *set_name)
 void rollout_created(struct rollout *r, const char *set_name)
 {
     if (deadline(r) != NO_DEADLINE)
-        set_progressing(r, conditions_of(r), "True", "NewReplicaSetCreated",
+        set_progressing(r, "True", "NewReplicaSetCreated",
                         arena_printf(r->arena, "Created new replica set \"%s\"", set_name));
 }
 
@@ -101,27 +91,26 @@ static bool progressed(const struct json *before, const struct json *now)
 }
 
 /* True: the roll-out stands still because somebody said so, or did until now. */
-static bool paused(struct rollout *r, struct json *conditions, const char *reason)
+static bool paused(struct rollout *r, const char *reason)
 {
     bool is_paused = json_path_bool(r->tree, "spec.paused", false), was = cstr_eq(reason, "DeploymentPaused");
     if (is_paused && !was && !cstr_eq(reason, "ProgressDeadlineExceeded"))
-        set_progressing(r, conditions, "Unknown", "DeploymentPaused", "Deployment is paused");
+        set_progressing(r, "Unknown", "DeploymentPaused", "Deployment is paused");
     else if (!is_paused && was)
-        set_progressing(r, conditions, "Unknown", "DeploymentResumed", "Deployment is resumed");
+        set_progressing(r, "Unknown", "DeploymentResumed", "Deployment is resumed");
     return is_paused || was;
 }
 
-static void progressing_condition(struct rollout *r, const struct json *before, const struct json *status,
-                                  struct json *conditions, bool complete)
+static void progressing_condition(struct rollout *r, const struct json *before, struct json *status, bool complete)
 {
     struct arena *a = r->arena;
     const struct json *c = ctl_condition(r->tree, "Progressing");
     const char *reason = json_path_cstr(c, "reason");
     if (deadline(r) == NO_DEADLINE) {
-        remove_condition(conditions, "Progressing");
+        condition_remove(status, "Progressing");
         return;
     }
-    if (paused(r, conditions, reason))
+    if (paused(r, reason))
         return;
     /* A finished roll-out that lost a pod is not one that hangs. */
     bool over = cstr_eq(reason, "NewReplicaSetAvailable");
@@ -131,17 +120,17 @@ static void progressing_condition(struct rollout *r, const struct json *before, 
                             : arena_printf(a, "Deployment \"%s\"", r->object->name);
     int64_t end = ctl_time(json_get(c, "lastUpdateTime")) + deadline(r), now = plan_now_s(r->plan);
     if (complete) {
-        set_progressing(r, conditions, "True", "NewReplicaSetAvailable",
+        set_progressing(r, "True", "NewReplicaSetAvailable",
                         arena_printf(a, "%s has successfully progressed.", what ? what : ""));
     } else if (!c && r->current && !progressed(before, status)) {
-        set_progressing(r, conditions, "True", "FoundNewReplicaSet",
+        set_progressing(r, "True", "FoundNewReplicaSet",
                         arena_printf(a, "Found new replica set \"%s\"", r->current->object->name));
     } else if (!c || progressed(before, status)) {
-        set_progressing(r, conditions, "True", "ReplicaSetUpdated", arena_printf(a, "%s is progressing.", what ? what : ""));
+        set_progressing(r, "True", "ReplicaSetUpdated", arena_printf(a, "%s is progressing.", what ? what : ""));
         plan_requeue(r->plan, (deadline(r) + 1) * 1000);
     } else if (!over && !cstr_eq(reason, "ProgressDeadlineExceeded")) {
         if (end < now)
-            set_progressing(r, conditions, "False", "ProgressDeadlineExceeded",
+            set_progressing(r, "False", "ProgressDeadlineExceeded",
                             arena_printf(a, "%s has timed out progressing.", what ? what : ""));
         else
             plan_requeue(r->plan, (end - now + 1) * 1000);
@@ -160,16 +149,16 @@ static const struct json *find_failure(const struct rollout *r)
     return c;
 }
 
-static void failure_condition(struct rollout *r, struct json *conditions)
+static void failure_condition(struct rollout *r, struct json *status)
 {
-    struct arena *a = r->arena;
     const struct json *failure = find_failure(r);
     if (!failure) {
-        remove_condition(conditions, "ReplicaFailure");
+        condition_remove(status, "ReplicaFailure");
         return;
     }
-    ctl_condition_set(a, conditions, "ReplicaFailure", json_path_cstr(failure, "status"), json_path_cstr(failure, "reason"),
-                      json_path_cstr(failure, "message"), json_path_cstr(failure, "lastTransitionTime"));
+    set_condition(r, (struct condition_update){
+        .type = "ReplicaFailure", .status = json_path_cstr(failure, "status"), .reason = json_path_cstr(failure, "reason"),
+        .message = json_path_cstr(failure, "message"), .now = json_path_cstr(failure, "lastTransitionTime")});
 }
 
 void rollout_status(struct rollout *r)
@@ -190,12 +179,11 @@ void rollout_status(struct rollout *r)
     json_set_i64(a, status, "terminatingReplicas", rollout_sum(r, "status.terminatingReplicas"));
     put(a, status, "unavailableReplicas", wanted > available ? wanted - available : 0);
     json_set_i64(a, status, "observedGeneration", json_path_i64(r->tree, "metadata.generation", 0));
-    struct json *conditions = json_array_at(a, status, "conditions");
-    available_condition(r, conditions, available);
-    failure_condition(r, conditions);
+    available_condition(r, available);
+    failure_condition(r, status);
     bool complete = r->current && current_i64(r, "status.replicas") == r->replicas &&
                     all == r->replicas && current_i64(r, "status.availableReplicas") >= r->replicas;
-    progressing_condition(r, before, status, conditions, complete);
+    progressing_condition(r, before, status, complete);
     char *path = ctl_object_path(a, "apps", "v1", "deployments", r->tree, "status");
     if (path && !json_equal(before, status))
         plan_update(r->plan, path, r->tree, r->ctl->deployments);

@@ -14,6 +14,7 @@
 #include "controlplane/controllers/objects/question.h"
 #include "controlplane/controllers/scaling/target.h"
 #include "controlplane/controllers/workloads/disruption_counts.h"
+#include "lib/codec/condition.h"
 
 enum { DELETION_S = 120, CLOCKS_APART_S = 60, SCALE_BYTES = LIMIT_BODY_BYTES, RETRY_MS = 1000, FAILED_RETRY_MS = 15 * 1000 };
 
@@ -263,21 +264,11 @@ static void warn(struct look *l)
 static void set_condition(struct look *l, struct json *status, int64_t allowed, int64_t generation)
 {
     const char *reason = l->failure ? "SyncFailed" : allowed > 0 ? "SufficientPods" : "InsufficientPods";
-    const char *state = allowed > 0 ? "True" : "False";
-    struct json *list = json_array_at(l->a, status, "conditions"), *c = json_first(list);
-    while (c && !cstr_eq(json_path_cstr(c, "type"), "DisruptionAllowed"))
-        c = c->next;
-    if (!c) {
-        c = json_append(l->a, list, json_new(l->a, JSON_OBJECT));
-        json_set_cstr(l->a, c, "type", "DisruptionAllowed");
-    }
-    if (!cstr_eq(json_path_cstr(c, "status"), state))
-        json_set_cstr(l->a, c, "lastTransitionTime", plan_now_text(l->plan));
-    json_set_cstr(l->a, c, "status", state);
-    json_set_cstr(l->a, c, "reason", reason);
-    json_set_cstr(l->a, c, "message", l->failure ? l->failure : "");
-    if (generation)
-        json_set_i64(l->a, c, "observedGeneration", generation);
+    const struct condition_update update = {
+        .type = "DisruptionAllowed", .status = condition_status(allowed > 0), .reason = reason,
+        .message = l->failure ? l->failure : "", .generation = generation,
+        .now = plan_now_text(l->plan)};
+    condition_set(l->a, status, &update);
 }
 
 static void write_status(struct look *l, const struct selection *s)

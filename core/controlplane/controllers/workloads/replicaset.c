@@ -2,6 +2,7 @@
  * ReplicaSet and ReplicationController: as many pods as spec.replicas says, made from spec.template.
  * Source: kubernetes.io, "ReplicaSet"; the order in which pods are given up is upstream's.
  */
+#include "lib/codec/condition.h"
 #include "lib/codec/json_index.h"
 #include "controlplane/controllers/workloads/owned_pods.h"
 
@@ -49,22 +50,16 @@ static void set_count(struct arena *a, struct json *status, const char *key, int
 static void set_failure(struct arena *a, struct plan *p, struct json *status, int64_t diff,
                         const char *failure)
 {
-    struct json *conditions = json_get(status, "conditions"), *c = json_first(conditions);
-    uint32_t at = 0;
-    for (; c && !cstr_eq(json_path_cstr(c, "type"), "ReplicaFailure"); c = c->next)
-        at++;
-    if (failure && !c) {
-        c = json_append(a, json_array_at(a, status, "conditions"), json_new(a, JSON_OBJECT));
-        json_set_cstr(a, c, "type", "ReplicaFailure");
-        json_set_cstr(a, c, "status", "True");
-        json_set_cstr(a, c, "lastTransitionTime", plan_now_text(p));
-        json_set_cstr(a, c, "reason", diff < 0 ? "FailedCreate" : "FailedDelete");
-        json_set_cstr(a, c, "message", failure);
+    const bool present = condition_list_find(json_get(status, "conditions"), "ReplicaFailure");
+    if (failure && !present) {
+        const struct condition_update update = {
+            .type = "ReplicaFailure", .status = "True",
+            .reason = diff < 0 ? "FailedCreate" : "FailedDelete", .message = failure,
+            .now = plan_now_text(p)};
+        condition_set(a, status, &update);
     }
-    if (c && diff == 0)
-        json_remove_at(conditions, at);
-    if (conditions && !json_count(conditions))
-        json_remove(status, "conditions");
+    if ((failure || present) && diff == 0)
+        condition_remove(status, "ReplicaFailure");
 }
 
 static void write_status(const struct workload *w, struct plan *p, struct json *set, const int64_t *counts, int64_t diff)

@@ -28,22 +28,17 @@ bool ca_rotation_is_complete(const struct json *rotation)
 
 static void set_condition(struct ca_pass *pass, struct json *rotation, const struct ca_progress *p)
 {
-    struct arena *a = pass->arena;
-    struct json *c = condition_find(rotation, CONDITION);
-    const char *status = cstr_eq(p->phase, "Complete") ? "True" : "False";
-    if (!c)
-        c = json_append(a, json_array_at(a, json_get(rotation, "status"), "conditions"),
-                        json_new(a, JSON_OBJECT));
-    if (!cstr_eq(json_path_cstr(c, "reason"), p->reason))
+    if (!cstr_eq(json_path_cstr(condition_find(rotation, CONDITION), "reason"), p->reason))
         plan_event(pass->plan, rotation, p->blocked ? "Warning" : "Normal", p->reason, CA_COMPONENT,
                    p->message);
-    if (!cstr_eq(json_path_cstr(c, "status"), status))
-        json_set_cstr(a, c, "lastTransitionTime", plan_now_text(pass->plan));
-    json_set_cstr(a, c, "type", CONDITION);
-    json_set_cstr(a, c, "status", status);
-    json_set_cstr(a, c, "reason", p->reason);
-    json_set_cstr(a, c, "message", p->message);
-    json_set_i64(a, c, "observedGeneration", json_path_i64(rotation, "metadata.generation", 1));
+    const struct condition_update update = {
+        .type = CONDITION,
+        .status = condition_status(cstr_eq(p->phase, "Complete")),
+        .reason = p->reason,
+        .message = p->message,
+        .generation = json_path_i64(rotation, "metadata.generation", 1),
+        .now = plan_now_text(pass->plan)};
+    condition_set(pass->arena, json_get(rotation, "status"), &update);
 }
 
 static void set_generation(struct arena *a, struct json *ca, const struct ca_generation *g)

@@ -8,6 +8,7 @@
  * Every node expands a ReadWriteMany volume, also after the first has updated the claim.
  */
 #include "kube/volume/storage.h"
+#include "lib/codec/condition.h"
 #include "lib/codec/quantity.h"
 #include "lib/codec/time.h"
 #include "node/kubelet/csi/operation.h"
@@ -89,8 +90,8 @@ static struct json *status_patch(struct csi_operation *op, const char *resize_st
 }
 
 /* removed: condition types, ending with NULL. */
-static struct json *patch_conditions(struct csi_operation *op, struct json *patch,
-                                     const char *const *removed)
+static void patch_conditions(struct csi_operation *op, struct json *patch,
+                             const char *const *removed)
 {
     struct arena *a = &op->memory;
     struct json *kept = json_set_path(a, patch, "status.conditions", json_new(a, JSON_ARRAY));
@@ -102,7 +103,6 @@ static struct json *patch_conditions(struct csi_operation *op, struct json *patc
         if (!*type)
             json_append(a, kept, json_clone(a, c));
     }
-    return kept;
 }
 
 static void send_patch(struct csi_operation *op, const struct json *patch)
@@ -144,14 +144,12 @@ static void mark_failed(struct csi_operation *op, const char *resize_status)
     static const char *const replaced[] = {"NodeResizeError", NULL};
     struct arena *a = &op->memory;
     struct json *patch = status_patch(op, resize_status);
-    struct json *c =
-        json_append(a, patch_conditions(op, patch, replaced), json_new(a, JSON_OBJECT));
+    patch_conditions(op, patch, replaced);
     char now[TIME_TEXT];
     time_format(loop_realtime_ns(op->volume->csi->node->loop) / 1000, now);
-    json_set_cstr(a, c, "type", "NodeResizeError");
-    json_set_cstr(a, c, "status", "True");
-    json_set_cstr(a, c, "lastTransitionTime", now);
-    json_set_cstr(a, c, "message", op->failure.text);
+    const struct condition_update update = {
+        .type = "NodeResizeError", .status = "True", .message = op->failure.text, .now = now};
+    condition_set(a, json_get(patch, "status"), &update);
     send_patch(op, patch);
 }
 

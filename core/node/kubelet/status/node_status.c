@@ -104,39 +104,26 @@ static void put_addresses(struct node *n, struct arena *a, struct json *status)
     json_set_cstr(a, one, "type", "Hostname");
 }
 
-static const struct json *condition_of(const struct json *current, const char *type)
-{
-    for (struct json *c = json_first(json_path(current, "status.conditions")); c; c = c->next)
-        if (cstr_eq(json_path_cstr(c, "type"), type))
-            return c;
-    return NULL;
-}
-
-static void put_condition(struct node *n, struct arena *a, struct json *list, const struct json *current,
-                          const char *type, bool status, const char *reason, const char *message)
+static void put_condition(struct node *n, struct arena *a, struct json *status, const struct json *current,
+                          const char *type, bool holds, const char *reason, const char *message)
 {
     char now[TIME_TEXT];
-    const struct json *before = condition_of(current, type);
-    const char *value = status ? "True" : "False";
-    struct json *c = json_append(a, list, json_new(a, JSON_OBJECT));
     time_format(loop_realtime_ns(n->loop) / 1000, now);
-    bool same = before && cstr_eq(json_path_cstr(before, "status"), value);
-    json_set_cstr(a, c, "type", type);
-    json_set_cstr(a, c, "status", value);
-    json_set_cstr(a, c, "lastHeartbeatTime", now);
-    json_set_cstr(a, c, "lastTransitionTime", same ? json_path_cstr(before, "lastTransitionTime") : now);
-    json_set_cstr(a, c, "reason", reason);
-    json_set_cstr(a, c, "message", message);
+    const struct condition_update update = {
+        .type = type, .status = condition_status(holds), .reason = reason,
+        .message = message ? message : "", .now = now, .other_time = CONDITION_HEARTBEAT_TIME,
+        .stored = condition_find(current, type)};
+    condition_set(a, status, &update);
 }
 
-static void put_runtime_condition(struct node *n, struct arena *a, struct json *list, const struct json *current,
+static void put_runtime_condition(struct node *n, struct arena *a, struct json *status, const struct json *current,
                                   const char *lacks)
 {
     const char *broken = runtime_check_failure(n), *notes = host_features_message(n, a, HOST_NOTE);
     if (lacks || (notes && !broken))
-        put_condition(n, a, list, current, HEALTH_CONTAINERS_FAIL, lacks, HEALTH_HOST_REASON, lacks ? lacks : notes);
+        put_condition(n, a, status, current, HEALTH_CONTAINERS_FAIL, lacks, HEALTH_HOST_REASON, lacks ? lacks : notes);
     else if (broken || condition_find(current, HEALTH_CONTAINERS_FAIL))
-        put_condition(n, a, list, current, HEALTH_CONTAINERS_FAIL, broken, broken ? "ProbePodFailed" : "NoKnownFailure",
+        put_condition(n, a, status, current, HEALTH_CONTAINERS_FAIL, broken, broken ? "ProbePodFailed" : "NoKnownFailure",
                       broken ? broken : "the container runtime has no known failure");
 }
 
@@ -193,15 +180,14 @@ struct json *node_status(struct node *n, struct arena *a, const struct json *cur
     put_addresses(n, a, status);
     put_capacity(n, a, status);
     plugins_capacity(n->plugins, a, current, status);
-    struct json *conditions = json_array_at(a, status, "conditions");
     for (enum pressure_condition i = 0; i < PRESSURE_CONDITIONS; i++) {
         const struct pressure_texts *words = &pressure_texts[i];
         bool holds = eviction_condition(n->eviction, i);
-        put_condition(n, a, conditions, current, words->type, holds, words->reason[holds], eviction_message(n->eviction, i));
+        put_condition(n, a, status, current, words->type, holds, words->reason[holds], eviction_message(n->eviction, i));
     }
     const char *lacks = host_features_message(n, a, HOST_PROBLEM);
     bool ready = node_ready(n) && !node_is_shutting_down(n);
-    put_condition(n, a, conditions, current, "Ready", ready, ready ? "KubeletReady" : "KubeletNotReady",
+    put_condition(n, a, status, current, "Ready", ready, ready ? "KubeletReady" : "KubeletNotReady",
                   ready          ? "kubelet is posting ready status"
                   : node_is_shutting_down(n) ? "node is shutting down"
                   : lacks ? lacks
@@ -209,30 +195,30 @@ struct json *node_status(struct node *n, struct arena *a, const struct json *cur
                                  : "the container runtime is not ready");
     if (routes_any(n->routes) || routes_failure(n->routes)) {
         const char *failure = routes_failure(n->routes);
-        put_condition(n, a, conditions, current, "PodRoutesReady", !failure, failure ? "NoDirectRoute" : "RoutesSet",
+        put_condition(n, a, status, current, "PodRoutesReady", !failure, failure ? "NoDirectRoute" : "RoutesSet",
                       failure ? failure : "pods of all other nodes can be reached");
     }
     const struct path_condition paths = path_checks_condition(n->path_checks, a, current);
     if (paths.reason)
-        put_condition(n, a, conditions, current, HEALTH_PATHS_CONDITION, paths.works, paths.reason, paths.message);
-    put_runtime_condition(n, a, conditions, current, lacks);
+        put_condition(n, a, status, current, HEALTH_PATHS_CONDITION, paths.works, paths.reason, paths.message);
+    put_runtime_condition(n, a, status, current, lacks);
     const bool ignores = n->o.ignored_settings && n->o.ignored_settings[0];
     if (ignores || condition_find(current, HEALTH_SETTINGS_IGNORED))
-        put_condition(n, a, conditions, current, HEALTH_SETTINGS_IGNORED, ignores, ignores ? "NoRoomForPods" : "AllSettingsApplied",
+        put_condition(n, a, status, current, HEALTH_SETTINGS_IGNORED, ignores, ignores ? "NoRoomForPods" : "AllSettingsApplied",
                       ignores ? n->o.ignored_settings : "all settings are in effect");
     const char *full = volume_space_host_paths_full(n->volume_space);
     if (full || condition_find(current, HEALTH_HOST_PATHS_FULL))
-        put_condition(n, a, conditions, current, HEALTH_HOST_PATHS_FULL, full, full ? "QuotaReached" : "QuotaNotReached",
+        put_condition(n, a, status, current, HEALTH_HOST_PATHS_FULL, full, full ? "QuotaReached" : "QuotaNotReached",
                       full ? full : "hostPaths have room");
     struct err excess;
     const bool exceeded = admit_check_all(n, &excess) < 0;
     if (exceeded || condition_find(current, HEALTH_PODS_DO_NOT_FIT))
-        put_condition(n, a, conditions, current, HEALTH_PODS_DO_NOT_FIT, exceeded, exceeded ? "PodsDoNotFit" : "PodsFit",
+        put_condition(n, a, status, current, HEALTH_PODS_DO_NOT_FIT, exceeded, exceeded ? "PodsDoNotFit" : "PodsFit",
                       exceeded ? excess.text : "the node has room for all its pods");
     struct err objection;
     const bool forbids = admit_check_recovered(n, &objection) == -E_FORBIDDEN;
     if (forbids || condition_find(current, HEALTH_PODS_FORBIDDEN))
-        put_condition(n, a, conditions, current, HEALTH_PODS_FORBIDDEN, forbids, forbids ? "SettingRejectsPod" : "PodsAllowed",
+        put_condition(n, a, status, current, HEALTH_PODS_FORBIDDEN, forbids, forbids ? "SettingRejectsPod" : "PodsAllowed",
                       forbids ? objection.text : "the node's settings allow all its pods");
     json_set_path(a, status, "daemonEndpoints.kubeletEndpoint.Port", json_new_i64(a, n->o.kubelet_port));
     put_info(n, a, status);

@@ -1,5 +1,6 @@
 /* The pod's part of its status: phase, conditions, addresses. See status.h. */
 #include "lib/base/limits.h"
+#include "lib/codec/condition.h"
 #include "lib/codec/time.h"
 #include "node/kubelet/containers/container.h"
 #include "node/kubelet/containers/containers.h"
@@ -72,27 +73,22 @@ struct verdict {
     const char *reason, *message; /* "" for none */
 };
 
-static void put_condition(struct step *s, struct json *list, enum status_condition which, struct verdict v)
+static void put_condition(struct step *s, struct json *status, enum status_condition which, struct verdict v)
 {
     struct pod *p = s->pod;
-    struct arena *a = s->a;
     char text[TIME_TEXT];
-    struct json *c = json_append(a, list, json_new(a, JSON_OBJECT));
     const enum condition_value value = v.status ? CONDITION_TRUE : CONDITION_FALSE;
     if (p->status->conditions[which].value != value) {
         p->status->conditions[which].value = value;
         p->status->conditions[which].since_ns = loop_realtime_ns(p->node->loop);
     }
     time_format(p->status->conditions[which].since_ns / 1000, text);
-    int64_t generation = json_path_i64(s->tree, "metadata.generation", 0);
-    json_set_cstr(a, c, "type", status_condition_name(which));
-    if (generation > 0)
-        json_set_i64(a, c, "observedGeneration", generation);
-    json_set_cstr(a, c, "status", v.status ? "True" : "False");
-    json_set(a, c, "lastProbeTime", json_new(a, JSON_NULL));
-    json_set_cstr(a, c, "lastTransitionTime", text);
-    json_set(a, c, "reason", v.reason[0] ? json_new_cstr(a, v.reason) : json_new(a, JSON_NULL));
-    json_set(a, c, "message", v.message[0] ? json_new_cstr(a, v.message) : json_new(a, JSON_NULL));
+    const struct condition_update update = {
+        .type = status_condition_name(which), .status = condition_status(v.status),
+        .reason = v.reason, .message = v.message,
+        .generation = json_path_i64(s->tree, "metadata.generation", 0), .now = text,
+        .other_time = CONDITION_NULL_PROBE_TIME, .null_if_empty = true};
+    condition_set(s->a, status, &update);
 }
 
 static const char *named(struct step *s, const char *what, bool init, size_t *ret_count)
@@ -167,34 +163,31 @@ static struct verdict ready(struct step *s, struct verdict containers)
 
 static const struct json *shown_condition(struct step *s, enum status_condition which)
 {
-    for (struct json *c = json_first(json_path(s->tree, "status.conditions")); c; c = c->next)
-        if (cstr_eq(json_path_cstr(c, "type"), status_condition_name(which)))
-            return c;
-    return NULL;
+    return condition_find(s->tree, status_condition_name(which));
 }
 
 /* A list that merges by key keeps what is not taken out by name. */
-static void drop_condition(struct step *s, struct json *list, enum status_condition which)
+static void drop_condition(struct step *s, struct json *status, enum status_condition which)
 {
     s->pod->status->conditions[which].value = CONDITION_UNSET;
     if (!shown_condition(s, which))
         return;
-    struct json *drop = json_append(s->a, list, json_new(s->a, JSON_OBJECT));
+    struct json *drop = json_append(s->a, json_get(status, "conditions"), json_new(s->a, JSON_OBJECT));
     json_set_cstr(s->a, drop, "type", status_condition_name(which));
     json_set_cstr(s->a, drop, "$patch", "delete");
 }
 
 /* It is there only as long as it is true. */
-static void put_resize(struct step *s, struct json *list, enum status_condition which, bool holds)
+static void put_resize(struct step *s, struct json *status, enum status_condition which, bool holds)
 {
     static const char *const reasons[RESIZE_STATES] = {[RESIZE_DEFERRED] = "Deferred", [RESIZE_INFEASIBLE] = "Infeasible",
                                                        [RESIZE_IN_PROGRESS] = "", [RESIZE_ERROR] = "Error"};
     struct pod *p = s->pod;
     const struct resize_status r = resize_status(p);
     if (!p->phase && r.state != RESIZE_NONE && holds)
-        put_condition(s, list, which, (struct verdict){true, reasons[r.state], r.message ? r.message : ""});
+        put_condition(s, status, which, (struct verdict){true, reasons[r.state], r.message ? r.message : ""});
     else
-        drop_condition(s, list, which);
+        drop_condition(s, status, which);
 }
 
 static bool is_final(const char *phase)
@@ -203,31 +196,30 @@ static bool is_final(const char *phase)
 }
 
 /* See put_reason. */
-static void put_disruption(struct step *s, struct json *list, const char *phase)
+static void put_disruption(struct step *s, struct json *status, const char *phase)
 {
     static const char reason[] = "TerminationByKubelet";
     if (is_final(phase) && s->pod->disrupted && s->pod->message)
-        put_condition(s, list, CONDITION_DISRUPTED, (struct verdict){true, reason, s->pod->message});
+        put_condition(s, status, CONDITION_DISRUPTED, (struct verdict){true, reason, s->pod->message});
     else if (!is_final(phase) && cstr_eq(json_path_cstr(shown_condition(s, CONDITION_DISRUPTED), "reason"), reason))
-        drop_condition(s, list, CONDITION_DISRUPTED);
+        drop_condition(s, status, CONDITION_DISRUPTED);
 }
 
 static void put_conditions(struct step *s, struct json *status, const char *phase)
 {
-    struct json *list = json_array_at(s->a, status, "conditions");
     const struct verdict yes = {true, "", ""}, no = {false, "", ""};
     struct verdict containers = containers_ready(s, phase);
-    put_condition(s, list, CONDITION_READY_TO_START, sandbox_is_running(s->pod) ? yes : no);
-    put_condition(s, list, CONDITION_INITIALIZED, initialized(s));
-    put_condition(s, list, CONDITION_READY, ready(s, containers));
-    put_condition(s, list, CONDITION_CONTAINERS_READY, containers);
-    put_condition(s, list, CONDITION_SCHEDULED, yes);
-    put_resize(s, list, CONDITION_RESIZE_PENDING, resize_status(s->pod).state < RESIZE_IN_PROGRESS);
-    put_resize(s, list, CONDITION_RESIZING, resize_status(s->pod).state >= RESIZE_IN_PROGRESS);
+    put_condition(s, status, CONDITION_READY_TO_START, sandbox_is_running(s->pod) ? yes : no);
+    put_condition(s, status, CONDITION_INITIALIZED, initialized(s));
+    put_condition(s, status, CONDITION_READY, ready(s, containers));
+    put_condition(s, status, CONDITION_CONTAINERS_READY, containers);
+    put_condition(s, status, CONDITION_SCHEDULED, yes);
+    put_resize(s, status, CONDITION_RESIZE_PENDING, resize_status(s->pod).state < RESIZE_IN_PROGRESS);
+    put_resize(s, status, CONDITION_RESIZING, resize_status(s->pod).state >= RESIZE_IN_PROGRESS);
     if (s->pod->restarting || s->pod->status->conditions[CONDITION_RESTARTING].value != CONDITION_UNSET)
-        put_condition(s, list, CONDITION_RESTARTING,
+        put_condition(s, status, CONDITION_RESTARTING,
                       s->pod->restarting ? (struct verdict){true, "RestartAllContainersStarted", ""} : no);
-    put_disruption(s, list, phase);
+    put_disruption(s, status, phase);
 }
 
 /* ---- addresses ---- */

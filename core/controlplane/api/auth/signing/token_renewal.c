@@ -223,20 +223,17 @@ static void reconcile_rotation(struct token_renewal *t, const struct key_set *se
         return;
     const struct progress now = progress_of(set, o);
     const int64_t generation = json_path_i64(o, "metadata.generation", 0);
-    struct json *all = json_array_at(a, json_object_at(a, o, "status"), "conditions");
-    struct json *c = condition_list_find(all, CONDITION);
+    const struct json *c = condition_find(o, CONDITION);
     if (str_is(json_path_str(c, "reason"), now.reason) &&
         json_path_i64(c, "observedGeneration", 0) == generation)
         return;
-    if (!c)
-        c = json_append(a, all, json_new(a, JSON_OBJECT));
-    if (!str_is(json_path_str(c, "status"), now.status))
-        json_set_cstr(a, c, "lastTransitionTime", plan_now_text(p));
-    json_set_cstr(a, c, "type", CONDITION);
-    json_set_cstr(a, c, "status", now.status);
-    json_set_cstr(a, c, "reason", now.reason);
-    json_set_cstr(a, c, "message", now.message);
-    json_set_i64(a, c, "observedGeneration", generation);
+    const struct condition_update update = {.type = CONDITION,
+                                            .status = now.status,
+                                            .reason = now.reason,
+                                            .message = now.message,
+                                            .generation = generation,
+                                            .now = plan_now_text(p)};
+    condition_set(a, json_object_at(a, o, "status"), &update);
     plan_update(p, path, o, NULL);
 }
 

@@ -97,13 +97,10 @@ void certificate_withhold_revoked(struct write *w)
     if (!why)
         return;
     struct json *status = json_get(w->object, "status");
-    struct json *failed =
-        json_append(w->a, json_array_at(w->a, status, "conditions"), json_new(w->a, JSON_OBJECT));
+    const struct condition_update update = {
+        .type = "Failed", .status = "True", .reason = "Revoked", .message = why};
     json_remove(status, "certificate");
-    json_set_cstr(w->a, failed, "type", "Failed");
-    json_set_cstr(w->a, failed, "status", "True");
-    json_set_cstr(w->a, failed, "reason", "Revoked");
-    json_set_cstr(w->a, failed, "message", why);
+    condition_set(w->a, status, &update);
 }
 
 int certificate_check_admin_approval(struct write *w)

@@ -4,6 +4,7 @@
 #include "controlplane/api/kinds/pods/pod_rules.h"
 #include "controlplane/api/pod_resources.h"
 #include "controlplane/api/server.h"
+#include "lib/codec/condition.h"
 #include "lib/codec/names.h"
 #include "lib/codec/quantity.h"
 
@@ -87,15 +88,11 @@ static void prepare_create(struct write *w)
     json_set_cstr(w->a, status, "qosClass", pod_qos_class(w->a, json_get(w->object, "spec")));
     const struct json *gates = json_path(w->object, "spec.schedulingGates");
     if (json_count(gates)) {
-        struct json *c = json_append(w->a, json_array_at(w->a, status, "conditions"),
-                                     json_new(w->a, JSON_OBJECT));
-        json_set_cstr(w->a, c, "type", "PodScheduled");
-        json_set_cstr(w->a, c, "status", "False");
-        json_set(w->a, c, "lastProbeTime", json_new(w->a, JSON_NULL));
-        json_set_cstr(w->a, c, "lastTransitionTime", w->now);
-        json_set_cstr(w->a, c, "reason", "SchedulingGated");
-        json_set_cstr(w->a, c, "message",
-                      "Scheduling is blocked due to non-empty scheduling gates");
+        const struct condition_update update = {
+            .type = "PodScheduled", .status = "False", .reason = "SchedulingGated",
+            .message = "Scheduling is blocked due to non-empty scheduling gates", .now = w->now,
+            .other_time = CONDITION_NULL_PROBE_TIME};
+        condition_set(w->a, status, &update);
     }
     json_set(w->a, w->object, "status", status);
     pod_label_keys_merge(w);
