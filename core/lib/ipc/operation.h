@@ -1,5 +1,5 @@
 /*
- * The table of privileged operations (lib/port/machine_operation.h), and their transport.
+ * The rules of privileged operations (lib/port/machine_operation.h), and their transport.
  *
  *   caller --MSG_OPERATION--> supervisor --> child `setup operation NAME` --MSG_DONE--> supervisor
  *          <--MSG_OPERATION--
@@ -17,6 +17,7 @@
 /* Readers of logs and repairs have lower limits, which leave four to the machine agent. */
 enum { OPERATIONS_RUNNING_MAX = 10 };
 
+/* A row of OPERATION_TABLE, which spells the callers as BY_NODE and the flags as ON_HOST. */
 struct operation {
     const char *name;
     uint32_t callers;   /* 1 << role_id */

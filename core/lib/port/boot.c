@@ -90,7 +90,7 @@ static const struct boot_step_rule rules[] = {
                            .takes_file = true, .takes_key = true},
     [STEP_RESTORE_STORE] = {"restore-store", .limit_ms = 20 * MINUTE, .reports_crash = true,
                             .takes_file = true, .takes_key = true},
-    /* Its limit, and whether it takes the key, are in lib/ipc/operation_table.c. */
+    /* Its limit, and whether it takes the key, are in machine_operation.h. */
     [STEP_OPERATION] = {"operation", .reports_crash = true, .takes_file = true},
 };
 _Static_assert(sizeof rules / sizeof rules[0] == STEP__COUNT, "a row for each step");

@@ -1,82 +1,105 @@
 /*
  * Privileged operations on the machine, as an unprivileged process requests them. The set is fixed.
  * Each runs in a short-lived root process, which validates its arguments and trusts none of them.
- * lib/ipc/operation.h says who may request which; machine/init/operations/operations.h has the
- * handlers.
  */
 #ifndef PORT_MACHINE_OPERATION_H
 #define PORT_MACHINE_OPERATION_H
 
 #include "lib/codec/json.h"
 
-/* Arguments and results are JSON objects, documented at the handler. */
+/*
+ * X(ID, name, handler, callers, time limit in seconds, flags). A row defines OPERATION_ID.
+ * `struct operation` (lib/ipc/operation.h) explains the callers, the limit and the flags. Arguments
+ * and results are JSON objects, documented at the handler in machine/init/operations.
+ */
+/* clang-format off */
+#define OPERATION_TABLE(X)                                                                         \
+    /* Hardware, processes and power */                                                            \
+    X(HARDWARE, "hardware", operation_hardware, BY_NODE, 60, ON_HOST)                              \
+    X(TEMPERATURES, "temperatures", operation_temperatures, BY_NODE, 60, ON_HOST)                  \
+    X(FAULTS, "faults", operation_faults, BY_NODE, 300, ON_HOST | WITH_SETTINGS)                   \
+    X(RESET, "reset", operation_reset, BY_NODE, 60, EXCLUSIVE)                                     \
+    X(REBOOT, "reboot", operation_shut_down, BY_NODE, 60, EXCLUSIVE)                               \
+    X(SHUTDOWN, "shutdown", operation_shut_down, BY_NODE, 60, EXCLUSIVE)                           \
+    X(INSTALL_HARDWARE, "install-hardware", operation_install_hardware, BY_INSTALLER, 60, 0)       \
+                                                                                                   \
+    /* Logs and rescue */                                                                          \
+    X(READ_LOG, "read-log", operation_read_log, BY_NODE | BY_RESCUE, 30, ON_HOST)                  \
+    X(SUPPORT_BUNDLE, "support-bundle", operation_support_bundle,                                  \
+      BY_NODE | BY_RESCUE, 60, ON_HOST)                                                            \
+    X(RESCUE_IDENTITY, "rescue-identity", operation_rescue_identity,                               \
+      BY_RESCUE, 30, ON_HOST | WITH_KEY)                                                           \
+    X(RESCUE_LOGIN, "rescue-login", operation_rescue_login,                                        \
+      BY_RESCUE, 120, ON_HOST | WITH_SOURCES)                                                      \
+    X(RESCUE_STATUS, "rescue-status", operation_rescue_status, BY_RESCUE, 30, ON_HOST | WITH_KEY)  \
+    X(RESCUE_KUBECONFIG, "rescue-kubeconfig", operation_rescue_kubeconfig,                         \
+      BY_RESCUE, 120, ON_HOST | WITH_KEY | WITH_SOURCES)                                           \
+    X(LIST_VOLUMES, "list-volumes", operation_list_volumes,                                        \
+      BY_RESCUE, 600, ON_HOST | WITH_SETTINGS)                                                     \
+    X(LIST_BACKUPS, "list-backups", operation_list_backups, BY_RESCUE, 600, ON_HOST | WITH_KEY)    \
+    X(READ_BACKUP, "read-backup", operation_read_backup, BY_RESCUE, 24 * 3600, ON_HOST | WITH_KEY) \
+    X(RESTORE, "restore", operation_restore, BY_RESCUE, 600, ON_HOST | EXCLUSIVE | WITH_KEY)       \
+    X(REINSTALL, "reinstall", operation_reinstall,                                                 \
+      BY_RESCUE, 24 * 3600, 0) /* e2fsck of a large disk */                                        \
+                                                                                                   \
+    /* Repair */                                                                                   \
+    X(DISK_USAGE, "disk-usage", operation_disk_usage, BY_NODE, 3600, ON_HOST)                      \
+    X(LIST_FILES, "list-files", operation_list_files, BY_NODE | BY_RESCUE, 3600, ON_HOST)          \
+    X(READ_FILES, "read-files", operation_read_files, BY_NODE | BY_RESCUE, 7 * 24 * 3600, ON_HOST) \
+    X(REMOVE_FILES, "remove-files", operation_remove_files, BY_NODE, 24 * 3600, ON_HOST)           \
+    X(UNPACK_VOLUME, "unpack-volume", operation_unpack_volume, BY_NODE, 7 * 24 * 3600, ON_HOST)    \
+    X(FINISH_IMPORT, "finish-import", operation_finish_import, BY_NODE, 24 * 3600, ON_HOST)        \
+    X(CAPTURE, "capture", operation_capture, BY_NODE, 2 * 3600, ON_HOST)                           \
+    X(FOLLOW_LOG, "follow-log", operation_follow_log, BY_NODE, 7 * 24 * 3600, ON_HOST)             \
+                                                                                                   \
+    /* Volume backups */                                                                           \
+    X(RESTIC, "restic", operation_restic, BY_NODE, 7 * 24 * 3600, ON_HOST)                         \
+                                                                                                   \
+    /* Configuration */                                                                            \
+    X(CONFIGURATION_STATUS, "configuration-status", operation_configuration_status,                \
+      BY_NODE, 60, ON_HOST)                                                                        \
+    X(CONFIGURATION_TRY, "configuration-try", operation_configuration_try, BY_NODE, 60, ON_HOST)   \
+    X(CONFIGURATION_CHECK, "configuration-check", operation_configuration_check,                   \
+      BY_NODE, 60, ON_HOST)                                                                        \
+    X(CONFIGURATION_CONFIRM, "configuration-confirm", operation_configuration_confirm,             \
+      BY_NODE, 60, ON_HOST | WITH_KEY)                                                             \
+    X(CONFIGURATION_REPLACE, "configuration-replace", operation_configuration_replace,             \
+      BY_RESCUE, 60, ON_HOST | EXCLUSIVE | WITH_KEY)                                               \
+    X(MANIFESTS, "manifests", operation_manifests, BY_CONTROL, 60, ON_HOST | WITH_SOURCES)         \
+                                                                                                   \
+    /* Encryption at rest */                                                                       \
+    X(ENCRYPTION_STATUS, "encryption-status", operation_encryption_status,                         \
+      BY_NODE, 1800, ON_HOST | WITH_KEY | WITH_SOURCES) /* it waits for release-stage */           \
+    X(RAISE_FORMAT, "raise-format", operation_raise_format, BY_NODE, 1800, ON_HOST | WITH_KEY)     \
+    X(REMOVE_BOOT_SECRETS, "remove-boot-secrets", operation_remove_boot_secrets,                   \
+      BY_NODE, 600, EXCLUSIVE | WITH_KEY | WITH_SOURCES)                                           \
+    X(UNLOCK, "unlock", operation_unlock, BY_RESCUE, 120, ON_HOST)                                 \
+    X(VOLUME_KEYS, "volume-keys", operation_volume_keys,                                           \
+      BY_NODE, 300, ON_HOST | WITH_SETTINGS | WITH_KEY | WITH_SOURCES)                             \
+                                                                                                   \
+    /* Data disks */                                                                               \
+    X(DATA_DISKS_STATUS, "data-disks-status", operation_data_disks_status,                         \
+      BY_NODE, 300, ON_HOST | WITH_SETTINGS)                                                       \
+    X(DATA_DISK_PREPARE, "data-disk-prepare", operation_data_disk_prepare,                         \
+      BY_NODE, 24 * 3600, ON_HOST | WITH_SETTINGS | IRREVERSIBLE) /* e2fsck of a large disk */     \
+                                                                                                   \
+    /* Releases and boot slots */                                                                  \
+    X(RELEASE_STATUS, "release-status", operation_release_status, BY_NODE, 120, WITH_SETTINGS)     \
+    X(RELEASE_STAGE, "release-stage", operation_release_stage,                                     \
+      BY_NODE, 1800, EXCLUSIVE | WITH_SETTINGS)                                                    \
+    X(RELEASE_ACTIVATE, "release-activate", operation_release_activate, BY_NODE, 120, EXCLUSIVE)   \
+    X(RELEASE_CONFIRM, "release-confirm", operation_release_confirm, BY_NODE, 120, EXCLUSIVE)      \
+    X(ARGUMENTS_TRY, "arguments-try", operation_arguments_try, BY_NODE, 120, EXCLUSIVE)            \
+    X(ARGUMENTS_REVERT, "arguments-revert", operation_arguments_revert, BY_NODE, 120, EXCLUSIVE)
+
 enum machine_operation {
     OPERATION_NONE,
-
-    /* Hardware, processes and power */
-    OPERATION_HARDWARE,
-    OPERATION_TEMPERATURES,
-    OPERATION_FAULTS,
-    OPERATION_RESET,
-    OPERATION_REBOOT,
-    OPERATION_SHUTDOWN,
-    OPERATION_INSTALL_HARDWARE,
-
-    /* Logs and rescue */
-    OPERATION_READ_LOG,
-    OPERATION_SUPPORT_BUNDLE,
-    OPERATION_RESCUE_IDENTITY,
-    OPERATION_RESCUE_LOGIN,
-    OPERATION_RESCUE_STATUS,
-    OPERATION_RESCUE_KUBECONFIG,
-    OPERATION_LIST_VOLUMES,
-    OPERATION_LIST_BACKUPS,
-    OPERATION_READ_BACKUP,
-    OPERATION_RESTORE,
-    OPERATION_REINSTALL,
-
-    /* Repair */
-    OPERATION_DISK_USAGE,
-    OPERATION_LIST_FILES,
-    OPERATION_READ_FILES,
-    OPERATION_REMOVE_FILES,
-    OPERATION_UNPACK_VOLUME,
-    OPERATION_FINISH_IMPORT,
-    OPERATION_CAPTURE,
-    OPERATION_FOLLOW_LOG,
-
-    /* Volume backups */
-    OPERATION_RESTIC,
-
-    /* Configuration */
-    OPERATION_CONFIGURATION_STATUS,
-    OPERATION_CONFIGURATION_TRY,
-    OPERATION_CONFIGURATION_CHECK,
-    OPERATION_CONFIGURATION_CONFIRM,
-    OPERATION_CONFIGURATION_REPLACE,
-    OPERATION_MANIFESTS,
-
-    /* Encryption at rest */
-    OPERATION_ENCRYPTION_STATUS,
-    OPERATION_RAISE_FORMAT,
-    OPERATION_REMOVE_BOOT_SECRETS,
-    OPERATION_UNLOCK,
-    OPERATION_VOLUME_KEYS,
-
-    /* Data disks */
-    OPERATION_DATA_DISKS_STATUS,
-    OPERATION_DATA_DISK_PREPARE,
-
-    /* Releases and boot slots */
-    OPERATION_RELEASE_STATUS,
-    OPERATION_RELEASE_STAGE,
-    OPERATION_RELEASE_ACTIVATE,
-    OPERATION_RELEASE_CONFIRM,
-    OPERATION_ARGUMENTS_TRY,
-    OPERATION_ARGUMENTS_REVERT,
-
+#define X(id, ...) OPERATION_##id,
+    OPERATION_TABLE(X)
+#undef X
     OPERATION__COUNT
 };
+/* clang-format on */
 
 enum { OPERATION_JSON_MAX_BYTES = 1024 * 1024 }; /* of the arguments, and of the result */
 

@@ -18,71 +18,10 @@
 
 enum { ARENA_MAX_BYTES = 64 * OPERATION_JSON_MAX_BYTES };
 
-static int (*const handlers[OPERATION__COUNT])(struct operation_call *call, struct err *err) = {
-    [OPERATION_NONE] = NULL,
+#define HANDLER(id, name, handler, ...) [OPERATION_##id] = (handler),
 
-    /* Hardware, processes and power */
-    [OPERATION_HARDWARE] = operation_hardware,
-    [OPERATION_TEMPERATURES] = operation_temperatures,
-    [OPERATION_FAULTS] = operation_faults,
-    [OPERATION_RESET] = operation_reset,
-    [OPERATION_REBOOT] = operation_shut_down,
-    [OPERATION_SHUTDOWN] = operation_shut_down,
-    [OPERATION_INSTALL_HARDWARE] = operation_install_hardware,
-
-    /* Logs and rescue */
-    [OPERATION_READ_LOG] = operation_read_log,
-    [OPERATION_SUPPORT_BUNDLE] = operation_support_bundle,
-    [OPERATION_RESCUE_IDENTITY] = operation_rescue_identity,
-    [OPERATION_RESCUE_LOGIN] = operation_rescue_login,
-    [OPERATION_RESCUE_STATUS] = operation_rescue_status,
-    [OPERATION_RESCUE_KUBECONFIG] = operation_rescue_kubeconfig,
-    [OPERATION_LIST_VOLUMES] = operation_list_volumes,
-    [OPERATION_LIST_BACKUPS] = operation_list_backups,
-    [OPERATION_READ_BACKUP] = operation_read_backup,
-    [OPERATION_RESTORE] = operation_restore,
-    [OPERATION_REINSTALL] = operation_reinstall,
-
-    /* Repair */
-    [OPERATION_DISK_USAGE] = operation_disk_usage,
-    [OPERATION_LIST_FILES] = operation_list_files,
-    [OPERATION_READ_FILES] = operation_read_files,
-    [OPERATION_REMOVE_FILES] = operation_remove_files,
-    [OPERATION_UNPACK_VOLUME] = operation_unpack_volume,
-    [OPERATION_FINISH_IMPORT] = operation_finish_import,
-    [OPERATION_CAPTURE] = operation_capture,
-    [OPERATION_FOLLOW_LOG] = operation_follow_log,
-
-    /* Volume backups */
-    [OPERATION_RESTIC] = operation_restic,
-
-    /* Configuration */
-    [OPERATION_CONFIGURATION_STATUS] = operation_configuration_status,
-    [OPERATION_CONFIGURATION_TRY] = operation_configuration_try,
-    [OPERATION_CONFIGURATION_CHECK] = operation_configuration_check,
-    [OPERATION_CONFIGURATION_CONFIRM] = operation_configuration_confirm,
-    [OPERATION_CONFIGURATION_REPLACE] = operation_configuration_replace,
-    [OPERATION_MANIFESTS] = operation_manifests,
-
-    /* Encryption at rest */
-    [OPERATION_ENCRYPTION_STATUS] = operation_encryption_status,
-    [OPERATION_RAISE_FORMAT] = operation_raise_format,
-    [OPERATION_REMOVE_BOOT_SECRETS] = operation_remove_boot_secrets,
-    [OPERATION_UNLOCK] = operation_unlock,
-    [OPERATION_VOLUME_KEYS] = operation_volume_keys,
-
-    /* Data disks */
-    [OPERATION_DATA_DISKS_STATUS] = operation_data_disks_status,
-    [OPERATION_DATA_DISK_PREPARE] = operation_data_disk_prepare,
-
-    /* Releases and boot slots */
-    [OPERATION_RELEASE_STATUS] = operation_release_status,
-    [OPERATION_RELEASE_STAGE] = operation_release_stage,
-    [OPERATION_RELEASE_ACTIVATE] = operation_release_activate,
-    [OPERATION_RELEASE_CONFIRM] = operation_release_confirm,
-    [OPERATION_ARGUMENTS_TRY] = operation_arguments_try,
-    [OPERATION_ARGUMENTS_REVERT] = operation_arguments_revert,
-};
+static int (*const handlers[OPERATION__COUNT])(struct operation_call *call,
+                                               struct err *err) = {OPERATION_TABLE(HANDLER)};
 
 static int run(struct setup *s, struct arena *a, enum machine_operation operation, struct err *err)
 {
