@@ -35,7 +35,7 @@ static void send_message(struct runtime_channel *channel, uint32_t id)
         fds[i] = memfd_create("sent", MFD_CLOEXEC);
         assert_int_equal(lseek(fds[i], offset_of(id, i), SEEK_SET), offset_of(id, i));
     }
-    assert_int_equal(runtime_channel_send(channel, RUNTIME_ANSWER, id, &body, fds, count), 0);
+    assert_int_equal(runtime_channel_send(channel, RUNTIME_MSG_done, id, &body, fds, count), 0);
     for (unsigned i = 0; i < count; i++)
         close(fds[i]);
 }
