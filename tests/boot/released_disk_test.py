@@ -4,7 +4,8 @@
 left it, with zeros in place of its boot loaders, kernel image and system image. It has a Secret, an image, a running
 pod and its PersistentVolume. The node of a5e3c93 has no configured name; later ones have two slots and a NodeConfiguration.
 From c50ffa8 on, it ran with a legacy BIOS and comes with the release's scripts that make its GRUB, which no upgrade replaces.
-Its keys open nothing else. To pack another release:
+From e0b860d on, it has an encrypted volume, a deleted encrypted one, and a restic repository on a data disk (bulk.img).
+released_disk_long.py has the slower checks. Its keys open nothing else. To pack another release:
 
     tests/boot/released_disk_test.py --write ITS-BUILD-DIRECTORY FILE.tar.xz
 """
@@ -20,12 +21,14 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
 import cluster  # noqa: E402
 import emulation  # noqa: E402
+import encrypted_volumes  # noqa: E402
 import kernel_shutdown  # noqa: E402
 import layers  # noqa: E402
 import pods  # noqa: E402
 import releases  # noqa: E402
 import steps  # noqa: E402
 from pc import MIB, Disk, Pc, run  # noqa: E402
+from released_volumes import Volumes  # noqa: E402
 
 LOADER = "::/EFI/BOOT/BOOTX64.EFI"
 MAX_PODS = 77
@@ -46,9 +49,31 @@ void _start(void) {
 """
 
 
+def data_disk(pc: Pc) -> str:
+    """QEMU's options for it, if the release has one."""
+    return Disk(pc.dir / "bulk.img").drive("virtio-blk-pci,serial=BULK") if (pc.dir / "bulk.img").exists() else ""
+
+
+def write_volumes(pc: Pc) -> None:
+    volumes, node = Volumes(pc.build / "keelson", pc.kubeconfig), encrypted_volumes.Node(pc.api)
+    node.wait_disk("bulk", "Ready")
+    node.apply(encrypted_volumes.storage_class("encrypted", encrypted="true"),
+               encrypted_volumes.storage_class("bulk", encrypted="true", disk="bulk"))
+    for claim, word, storage_class in ("secret", "apple", "encrypted"), ("deleted", "cherry", "encrypted"), ("bulk", "damson", "bulk"):
+        volumes.create(claim, word, "node1", "--storage-class", storage_class)
+    volumes.delete("deleted")
+    pods.label(pc.api, "pvc", "secret", {"backup": "yes"})
+    pc.api.create(pods.thing("Backup", "volumes", "machine.keelson.dev/v1alpha1",
+                             spec={"plain": True, "volumes": {"disk": "bulk", "selector": {"matchLabels": {"backup": "yes"}}}}))
+    pods.until(lambda: pc.api.get("backups.machine.keelson.dev", "volumes")["status"]["volumes"]["claims"],
+               lambda claims: [claim["phase"] for claim in claims] == ["Succeeded"])
+    volumes.fill("secret", "banana")
+
+
 def write(build: Path, out: Path) -> None:
     pc = Pc(Path(cluster.BUILD, "pack-release"), build)
-    disk = pc.flash("node1", 1024)
+    disk = pc.flash("node1", 1024, "storage: {data_disks: {bulk: {disk: {serial: BULK}}}}\n")
+    run("truncate", "--size=80M", pc.dir / "bulk.img")
     run("gcc", "-O1", "-static", "-nostdlib", "-s", "-xc", "-o", pc.dir / "program", "-", input=PROGRAM)
     layer = layers.tar({"program": (pc.dir / "program").read_bytes()})
     image = {"architecture": "amd64", "os": "linux", "config": {},
@@ -56,7 +81,7 @@ def write(build: Path, out: Path) -> None:
     manifest = [{"Config": "c.json", "RepoTags": ["example.test/starts:1"], "Layers": ["l.tar"]}]
     (pc.dir / "image.tar").write_bytes(layers.tar({"l.tar": layer, "c.json": json.dumps(image).encode(),
                                                    "manifest.json": json.dumps(manifest).encode()}))
-    pc.launch(disk.drive("virtio-blk-pci"), bios=True)
+    pc.start(f"{disk.drive('virtio-blk-pci')} {data_disk(pc)}", bios=True, memory_mib=1024)
     pc.wait_ready()
     pods.until(disk.partitions, lambda found: "KEELSON-BOOT" in found)
     pc.api().create(pods.thing("NodeConfiguration", "kept", "machine.keelson.dev/v1alpha1", spec={"config": {"pods": {"max_pods": MAX_PODS}}}))
@@ -67,10 +92,11 @@ def write(build: Path, out: Path) -> None:
                                                                     "resources": {"requests": {"storage": "10Mi"}}}),
                   pods.pod("kept", volume={"persistentVolumeClaim": {"claimName": "kept"}}, nodeName=None,
                            container={"image": "example.test/starts:1", "command": ["/program"]})):
-        pc.api().create(thing)
-    pods.until(lambda: pc.api().logs("kept"), lambda log: log == "start\n", 200)
-    pc.api().create(pods.thing("ConfigMap", "before", data=identity(pc)))
-    pc.kill()
+        pc.api.create(thing)
+    pods.until(lambda: pc.api.logs("kept"), lambda log: log == "start\n", 200)
+    write_volumes(pc)
+    pc.api.create(pods.thing("ConfigMap", "before", data=identity(pc)))
+    pc.unplug()
     run("mcopy", "-i", f"{disk.path}@@1M", LOADER, pc.dir / "loader.efi")
     with disk.path.open("rb") as f:
         esp = f.read(disk.offset())
@@ -92,7 +118,7 @@ def pack_without_grub(disk: Disk, build: Path, out: Path) -> None:
     for name in "grub.img", "cdboot.img":
         program = subprocess.check_output(["mtype", "-i", f"{disk.path}@@1M", f"::/loader/bios/{name}"])
         disk.write(esp.index(program), bytes(len(program)))
-    run("tar", "--sparse", "--owner=0", "--group=0", "-cJf", out.absolute(), "-C", disk.path.parent, disk.path.name,
+    run("tar", "--sparse", "--owner=0", "--group=0", "-cJf", out.absolute(), "-C", disk.path.parent, disk.path.name, "bulk.img",
         "-C", build.absolute().parent, "image/mkbios", "image/bios.sh", "image/grub.cfg")
 
 
@@ -108,7 +134,8 @@ def identity(pc: Pc) -> dict[str, str]:
 class Machine(Pc):
     def unpack(self, release: str = "a5e3c93") -> None:
         """The administrator's certificate is made here, so that it is valid today."""
-        self.kill()
+        self.unplug()
+        (self.dir / "bulk.img").unlink(missing_ok=True)
         run("tar", "-C", self.dir, "-xf", Path(__file__).with_name(f"disk-{release}.tar.xz").absolute())
         self.disk, self.credentials = Disk(self.dir / "disk.img"), self.dir / "kubeconfig"
         config = run("mtype", "-i", f"{self.disk.path}@@1M", "::keelson.yaml")
@@ -178,7 +205,7 @@ def confirm_in_the_second_slot(m: Machine, release: str, bios: bool) -> None:
         run(m.dir / "image/mkbios", next(emulation.DEPS.glob("firmware-*/grub")), m.dir / "bios")
         run("sh", "-ec", f". image/bios.sh; bios_install bios/grub.img disk.img {GRUB_SECTOR}", cwd=m.dir)
     add_system_image(m)
-    m.launch(f"{m.disk.drive('virtio-blk-pci')} {kernel_shutdown.thermal_zone(m)}", firmware=not bios, bios=bios)
+    m.start(f"{m.disk.drive('virtio-blk-pci')} {data_disk(m)} {kernel_shutdown.thermal_zone(m)}", firmware=not bios, bios=bios)
     m.has_everything(2)
     name = identity(m)["name"]
     old, new = pods.until(lambda: m.api().get("nodemachine", name)["status"]["slots"], lambda slots: slots[1]["state"] == "Good")
@@ -194,11 +221,21 @@ def a_disk_with_two_slots_confirms_this_release_in_the_second(m: Machine) -> Non
 
 
 def a_released_bios_boot_loader_starts_this_release_on_trial(m: Machine) -> None:
-    confirm_in_the_second_slot(m, "c50ffa8", bios=True)
+    confirm_in_the_second_slot(m, "e0b860d", bios=True)
+
+
+def its_encrypted_volumes_have_their_files(m: Machine) -> None:
+    volumes = Volumes(m.build / "keelson", m.kubeconfig)
+    volumes.check("secret", "banana")
+    volumes.check("bulk", "damson")
+    volumes.check_deleted("deleted", "cherry")
+    m.load_busybox()
+    node = encrypted_volumes.Node(m.api)
+    node.use("bulk")
+    pods.same(node.run("bulk", "cat /v/folder/name-of-damson"), "content-of-damson\n")
 
 
 def overheating_stops_the_pods_of_the_upgraded_node(m: Machine) -> None:
-    m.load_images("busybox")
     kernel_shutdown.start_witness(m, "database")
     kernel_shutdown.overheat(m)
     m.wait("database has ended")
@@ -215,6 +252,7 @@ if __name__ == "__main__":
                             with_the_system_image_it_gets_the_second_boot_partition,
                             a_disk_with_two_slots_confirms_this_release_in_the_second,
                             a_released_bios_boot_loader_starts_this_release_on_trial,
+                            its_encrypted_volumes_have_their_files,
                             overheating_stops_the_pods_of_the_upgraded_node], machine))
     finally:
         machine.down()

@@ -53,7 +53,7 @@ def pack(commit: str) -> None:
 
 def releases() -> dict[str, Any]:
     found = {p.name.split(".")[0]: json.loads(lzma.decompress(p.read_bytes())) for p in HERE.glob("released/*.json.xz")}
-    expect({"157a2ff", "a5e3c93", "fffe9a7", "c50ffa8"} <= found.keys(), f"only {list(found)}")
+    expect({"157a2ff", "a5e3c93", "fffe9a7", "c50ffa8", "e0b860d"} <= found.keys(), f"only {list(found)}")
     return found
 
 

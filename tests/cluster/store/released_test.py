@@ -3,9 +3,11 @@
 (on the appliance, the content of its state partition) as a power cut leaves it: keys, a store with snapshot and log, an
 image, a running pod with its volume and log, a stored backup. Beside it lie a sealed and a plain backup. From 0.2.0
 on, the node has a NodeConfiguration, usage history, and secret files that its TPM (swtpm, also packed) seals. From 0.3.0
-on, it has a recovery passphrase, backups are compressed, and two more are stored under the node's keys. Its keys
-open nothing else. To pack another release:  KEELSON=ITS_PROGRAM released_test.py --write FILE.tar.xz"""
+on, it has a recovery passphrase, backups are compressed, and two more are stored under the node's keys. From 0.4.0
+on, it has a front proxy CA, a local volume and a deleted one, and a restic repository with the volume's earlier files.
+Its keys open nothing else. To pack another release:  KEELSON=ITS_PROGRAM released_test.py --write FILE.tar.xz"""
 
+import atexit
 import base64
 import contextlib
 import glob
@@ -29,6 +31,7 @@ import stolen_disk
 from backup import Backup
 from control import Control, expect, run
 from host_node import HostNode
+from released_volumes import Volumes
 from waiting import DEADLINE, retry, until
 
 BACKUPS = "/apis/machine.keelson.dev/v1alpha1/backups"
@@ -37,6 +40,9 @@ RECOVERY = "encryption: {recovery_passphrase: another passphrase for tests}\n"
 ENCRYPTED_BACKUPS = {"under-disk-key": {"plain": True}, "at-rest": {"plain": True, "encryptAtRest": True}}
 MARKS = ("in-snapshot", "in-log")
 MAX_PODS = 77
+# PersistentVolumes and Backups name absolute paths, so the test's directory is mounted here.
+PLACE = "/var/local"
+REPOSITORIES = PLACE + "/repositories"
 # The image holds one text; the program is the host's.
 POD = """
 apiVersion: v1
@@ -57,6 +63,12 @@ cleanup = contextlib.ExitStack()
 
 class Node(HostNode):
     release = ""
+
+    def __init__(self) -> None:
+        super().__init__()
+        subprocess.run(["mount", "--bind", self.data, PLACE], check=True)  # in the test's own namespace
+        atexit.register(subprocess.run, ["umount", "-l", PLACE], check=True)
+        self.data = PLACE
 
 
 def tar_of(files: dict[str, bytes]) -> bytes:
@@ -111,6 +123,29 @@ def memory_history(c: Control, window: str) -> list[int]:
     return [value for value in c.api.get("nodeusage", "released", window=window)["history"]["memoryBytes"] if value > 0]
 
 
+def volumes(c: Control) -> Volumes:
+    return Volumes(c.binary, c.data + "/admin.kubeconfig")
+
+
+def back_up_volume(c: Control, name: str) -> None:
+    create(c, "Backup", name, spec={"volumes": {"path": REPOSITORIES}})
+    until(lambda: c.api.get("backups.machine.keelson.dev", name)["status"]["volumes"]["claims"],
+          lambda claims: {claim["name"]: claim["phase"] for claim in claims} == {"data": "Succeeded"})
+
+
+def proxy_ca(c: Control) -> str:
+    return str(c.api.get("configmap", "extension-apiserver-authentication", "kube-system")["data"]["requestheader-client-ca-file"])
+
+
+def write_volumes(c: HostNode) -> None:
+    os.mkdir(REPOSITORIES)
+    volumes(c).create("deleted", "cherry", "released")
+    volumes(c).delete("deleted")
+    volumes(c).create("data", "apple", "released")
+    back_up_volume(c, "volumes")
+    volumes(c).fill("data", "banana")
+
+
 def write(c: HostNode) -> None:
     configure(c, tpm=True)
     c.start()
@@ -128,6 +163,8 @@ def write(c: HostNode) -> None:
     until(lambda: c.api.get("nodeconfiguration", "stored")["status"], lambda status: status["phase"] == "Applied")
     c.k("create", "-f", "-", input=POD)
     says(c, "word\n")
+    write_volumes(c)
+    Path(c.data, "proxy-ca.crt").write_text(proxy_ca(c))
     c.k("create", "secret", "generic", MARKS[1], "--from-literal=word=" + MARKS[1])
     for name in "stored", *ENCRYPTED_BACKUPS:
         create(c, "Backup", name, spec=ENCRYPTED_BACKUPS.get(name, {}))
@@ -140,7 +177,8 @@ def write(c: HostNode) -> None:
     Control.stop(c)  # the pod runs on
     shutil.copytree(c.data + "/tpm", c.data + "/tpm-state", ignore=shutil.ignore_patterns("socket", ".lock"))
     subprocess.run(["tar", "-C", c.data, "--numeric-owner", "--one-file-system", "--exclude=node/run", "--exclude=*spare*", "-cJf",
-                    os.path.abspath(sys.argv[2]), "node", "plain.backup", "sealed.backup", "usage.json", "tpm-state"], check=True)
+                    os.path.abspath(sys.argv[2]), "node", "plain.backup", "sealed.backup", "usage.json", "tpm-state",
+                    "proxy-ca.crt", "repositories"], check=True)
     c.start()
     the_pod_is_removed(c)
 
@@ -153,7 +191,7 @@ def has_the_marks(c: Control) -> None:
 def unpack(c: Node) -> None:
     c.stop()
     cleanup.close()
-    for name in ("node", "tpm"):
+    for name in ("node", "tpm", "repositories"):
         host_node.remove_data(f"{c.data}/{name}")
     subprocess.run(["tar", "-C", c.data, "--numeric-owner", "-xpJf", os.path.join(HERE, f"released-{c.release}.tar.xz")], check=True)
     expect(glob.glob(c.data + "/node/store/snap*"), "the data set has no snapshot")
@@ -164,6 +202,7 @@ def unpack(c: Node) -> None:
 
 def keys_snapshot_and_log_open(c: Node) -> None:
     unpack(c)
+    Path(c.data, "keelson.yaml").write_text(CONFIG)
     ca = Path(c.data, "node/keys/ca.crt").read_text()
     configure(c, tpm=c.release != "0.1.0")
     c.start()
@@ -356,6 +395,48 @@ def its_recovery_passphrase_opens_it_with_another_tpm(c: Node) -> None:
     the_secret_files_stay_sealed(c)
 
 
+def its_front_proxy_ca_stays(c: HostNode) -> None:
+    """The ConfigMap is written again from the CA that is in use."""
+    c.api.delete("configmap", "extension-apiserver-authentication", namespace="kube-system", wait=False)
+    packed = Path(c.data, "proxy-ca.crt").read_text()
+    expect(packed != Path(c.data, "node/keys/ca.crt").read_text(), "the data set has no such CA")
+    until(lambda: proxy_ca(c), lambda now: now == packed)
+
+
+def its_backups_have_their_digests_and_holders(c: HostNode) -> None:
+    for name in "stored", "volumes":
+        [file] = c.api.get("backups.machine.keelson.dev", name)["status"]["files"]
+        expect((file["sha256"], file["holders"]) == (hashlib.sha256(fetch(c, f"{name}/content")).hexdigest(), ["released"]), file)
+
+
+def its_volume_has_its_files(c: HostNode) -> None:
+    volumes(c).check("data", "banana")
+
+
+def its_repository_takes_another_backup_and_restores_both(c: HostNode) -> None:
+    back_up_volume(c, "later")
+    expect(len(glob.glob(REPOSITORIES + "/*/config")) == 1, "there is another repository")
+    for backup, word in ("volumes", "apple"), ("later", "banana"):
+        volumes(c).command("restore", "data", "--from", backup, "--yes")
+        volumes(c).check("data", word)
+
+
+def its_deleted_volume_returns(c: HostNode) -> None:
+    volumes(c).check_deleted("deleted", "cherry")
+
+
+def after_a_lost_disk_its_backup_and_repository_bring_the_volume_back(c: Node) -> None:
+    unpack(c)
+    host_node.remove_data(c.data + "/node")
+    Path(c.data, "keelson.yaml").write_text(f"{CONFIG}restore: {c.data}/sealed.backup\n")
+    configure(c, tpm=False)
+    c.start()
+    has_the_marks(c)
+    until(lambda: c.api.get("volumerestore", "data")["status"], lambda status: status["phase"] == "Succeeded")
+    volumes(c).check("data", "apple")
+    the_pod_is_removed(c)
+
+
 def the_pod_is_removed(c: HostNode) -> None:
     c.api.delete("pod", "kept")
     retry(lambda: expect(not os.listdir(c.data + "/node/pods"), "its directory is left"))
@@ -371,7 +452,12 @@ RELEASES: dict[str, list[Step]] = {
               backups_are_compressed_only_once_no_member_can_roll_back, no_process_keeps_the_disk_key_once_the_format_has_risen,
               its_backup_passphrase_now_outlasts_the_tpm],
     "0.3.0": [the_secret_files_stay_sealed, the_stored_configuration_applies_without_a_trial, the_usage_history_is_read,
-              its_backups_are_compressed_and_those_under_the_nodes_keys_open, its_recovery_passphrase_opens_it_with_another_tpm]}
+              its_backups_are_compressed_and_those_under_the_nodes_keys_open, its_recovery_passphrase_opens_it_with_another_tpm],
+    "0.4.0": [the_secret_files_stay_sealed, the_stored_configuration_applies_without_a_trial, the_usage_history_is_read,
+              its_backups_are_compressed_and_those_under_the_nodes_keys_open, its_backups_have_their_digests_and_holders,
+              its_front_proxy_ca_stays, its_volume_has_its_files, its_repository_takes_another_backup_and_restores_both,
+              its_deleted_volume_returns, its_recovery_passphrase_opens_it_with_another_tpm]}
+LAST: dict[str, list[Step]] = {"0.4.0": [after_a_lost_disk_its_backup_and_repository_bring_the_volume_back]}
 
 
 def named(release: str, step: Step) -> tuple[str, Step]:
@@ -388,4 +474,4 @@ if __name__ == "__main__":
     with cleanup:
         run(node, [("write", write)] if sys.argv[1:2] == ["--write"] else [
             named(release, step) for release, own in RELEASES.items()
-            for step in (*COMMON, *own, both_backups_are_restored_in_place, the_pod_is_removed)])
+            for step in (*COMMON, *own, both_backups_are_restored_in_place, the_pod_is_removed, *LAST.get(release, []))])

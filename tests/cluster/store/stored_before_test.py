@@ -22,7 +22,7 @@ from pods import thing
 # Counted, signed or written by controllers while it runs.
 OURS = {"resourceVersion", "managedFields", "status", "generation"}
 ANSWERS = {}
-VERSIONS = ("1.35", "0.2.0", "0.3.0")
+VERSIONS = ("1.35", "0.2.0", "0.3.0", "0.4.0")
 # Their controllers remove them after a time.
 EXPIRING = ("/certificatesigningrequests/", "/podcertificaterequests/")
 
