@@ -69,7 +69,7 @@ static void malformed_versions_are_refused(void **state)
 
 static void this_build_has_a_version_after_the_last_release(void **state)
 {
-    struct release_version own = parsed(keelson_version), last = parsed("0.3.0");
+    struct release_version own = parsed(keelson_version), last = parsed("0.4.0");
     (void)state;
     assert_true(release_version_compare(&own, &last) > 0);
 }
