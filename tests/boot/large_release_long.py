@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # timeout: 5400
-"""A node that was installed from release 0.2.0, with its 34 MiB ESP, takes 0.3.0, this build and then releases of the
-largest size in both slots. Then systemd-boot misses slot b, and both remedies are tried."""
+"""A node that was installed from release 0.2.0, with its 34 MiB ESP, takes each later release, this build and then
+releases of the largest size in both slots. Then systemd-boot misses slot b, and both remedies are tried."""
 
 import re
 import subprocess
@@ -15,8 +15,9 @@ import releases
 import steps
 from pc import MIB, run
 from pods import same, until
-from released_build import release_build
+from released_build import RELEASES, release_build
 
+BETWEEN = list(RELEASES)[list(RELEASES).index("0.2.0") + 1:]
 XBOOTLDR, LINUX_DATA = "BC13C2FF-59E6-4262-A352-B275FD6F7172", "0FC63DAF-8483-4772-8E79-3D69D8477DE4"
 
 
@@ -49,13 +50,14 @@ def archive_of(n: slots.Node, mkrelease: Path, build: Path) -> tuple[Path, str]:
 
 
 def each_release(n: slots.Node) -> None:
-    """0.2.0 is not sent this build, which it reaches through 0.3.0"""
+    """0.2.0 is sent neither a large release nor this build, which it reaches through each release in between"""
     n.boot()
     same(n.disk.partitions()["KEELSON-ESP"]["size"] * 512, 34 * MIB)
     archive, version = archive_of(n, releases.TOP / "image/release/mkrelease", releases.BUILD)
     assert re.search("nothing was uploaded.*more than one minor version", keelson(n, "upgrade", "start", archive, status=1))
-    between = release_build("0.3.0").resolve()
-    install(n, *archive_of(n, between.parent / "image/mkrelease", between))
+    for release in BETWEEN:
+        between = release_build(release).resolve()
+        install(n, *archive_of(n, next(between.parent.glob("image/**/mkrelease")), between))
     install(n, archive, version)
 
 
@@ -128,7 +130,8 @@ def trust(n: slots.Node) -> None:
 
 
 def main() -> int:
-    release_build("0.3.0")  # while there is a network
+    for release in BETWEEN:
+        release_build(release)  # while there is a network
     n = slots.Node("large-release", release_build("0.2.0"))
     chosen = [globals()[word] for word in sys.argv[1:]] or [
         each_release, both_slots, damaged_split_image, hidden_partition, visible_again, slots.clean_disk, large_esp, trust]

@@ -11,7 +11,8 @@ from pc import run
 
 RELEASES = {"0.1.0": ("a5e3c93", "RELEASE_BUILD"),
             "0.2.0": ("fffe9a7", "RELEASE_0_2_0_BUILD"),
-            "0.3.0": ("c50ffa8", "LAST_RELEASE_BUILD")}
+            "0.3.0": ("c50ffa8", "RELEASE_0_3_0_BUILD"),
+            "0.4.0": ("e0b860d", "LAST_RELEASE_BUILD")}
 RELEASE, *_, LAST_RELEASE = RELEASES
 
 
