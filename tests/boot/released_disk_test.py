@@ -110,6 +110,12 @@ def write(build: Path, out: Path) -> None:
     pc.down()
 
 
+def bios_scripts(tree: Path) -> Path:
+    """Their folder, which differs between releases."""
+    [mkbios] = tree.glob("image/**/mkbios")
+    return mkbios.parent.relative_to(tree)
+
+
 def pack_without_grub(disk: Disk, build: Path, out: Path) -> None:
     disk.write(0, bytes(440))
     disk.write(GRUB_SECTOR * 512, bytes(MIB - GRUB_SECTOR * 512))
@@ -118,8 +124,9 @@ def pack_without_grub(disk: Disk, build: Path, out: Path) -> None:
     for name in "grub.img", "cdboot.img":
         program = subprocess.check_output(["mtype", "-i", f"{disk.path}@@1M", f"::/loader/bios/{name}"])
         disk.write(esp.index(program), bytes(len(program)))
+    tree = build.absolute().parent
     run("tar", "--sparse", "--owner=0", "--group=0", "-cJf", out.absolute(), "-C", disk.path.parent, disk.path.name, "bulk.img",
-        "-C", build.absolute().parent, "image/mkbios", "image/bios.sh", "image/grub.cfg")
+        "-C", tree, *(bios_scripts(tree) / name for name in ("mkbios", "bios.sh", "grub.cfg")))
 
 
 def system_image(build: Path) -> str:
@@ -135,7 +142,7 @@ class Machine(Pc):
     def unpack(self, release: str = "a5e3c93") -> None:
         """The administrator's certificate is made here, so that it is valid today."""
         self.unplug()
-        (self.dir / "bulk.img").unlink(missing_ok=True)
+        run("rm", "-rf", "bulk.img", "image", cwd=self.dir)
         run("tar", "-C", self.dir, "-xf", Path(__file__).with_name(f"disk-{release}.tar.xz").absolute())
         self.disk, self.credentials = Disk(self.dir / "disk.img"), self.dir / "kubeconfig"
         config = run("mtype", "-i", f"{self.disk.path}@@1M", "::keelson.yaml")
@@ -202,8 +209,8 @@ def confirm_in_the_second_slot(m: Machine, release: str, bios: bool) -> None:
     run("mmd", "-i", second, "::/EFI", "::/EFI/Linux")
     run("mcopy", "-i", second, m.build / "keelson.efi", f"::/EFI/Linux/keelson-2-{version}+1.efi")
     if bios:
-        run(m.dir / "image/mkbios", next(emulation.DEPS.glob("firmware-*/grub")), m.dir / "bios")
-        run("sh", "-ec", f". image/bios.sh; bios_install bios/grub.img disk.img {GRUB_SECTOR}", cwd=m.dir)
+        run(m.dir / bios_scripts(m.dir) / "mkbios", next(emulation.DEPS.glob("firmware-*/grub")), m.dir / "bios")
+        run("sh", "-ec", f". {bios_scripts(m.dir)}/bios.sh; bios_install bios/grub.img disk.img {GRUB_SECTOR}", cwd=m.dir)
     add_system_image(m)
     m.start(f"{m.disk.drive('virtio-blk-pci')} {data_disk(m)} {kernel_shutdown.thermal_zone(m)}", firmware=not bios, bios=bios)
     m.has_everything(2)

@@ -38,16 +38,20 @@ def pack(commit: str) -> None:
         return subprocess.run(["git", "-C", TOP, *words], capture_output=True, text=True).stdout
 
     def named(routes: list[str], *folders: str) -> list[str]:
-        return [r for r in routes if git("grep", "-lF", f'"{r}"', commit, "--", *folders, ":!core/controlplane/api/auth/default_roles*")]
-    table = "".join(git("show", f"{commit}:{path}") for path in git("ls-tree", "--name-only", commit, "core/kube/schema/").split()
+        return [r for r in routes if git("grep", "-lF", f'"{r}"', commit, "--", *folders, f":!{api}/auth/default_roles*")]
+    if git("ls-tree", commit, "core/schema"):  # up to 0.4.0
+        schema, api, kubelet = "core/schema", "core/api", ["core/node", "core/logs"]
+    else:
+        schema, api, kubelet = "core/kube/schema", "core/controlplane/api", ["core/node/kubelet", "core/kube/logs"]
+    table = "".join(git("show", f"{commit}:{path}") for path in git("ls-tree", "--name-only", commit, f"{schema}/").split()
                     if path.endswith("-api.tsv"))
     types = {name: {c[1]: c[2:] for c in (line.split("\t") for line in lines[1:]) if "off" not in "".join(c[3:]).split()}
              for name, lines in retired.parse(table).items()}
-    short_names = re.findall(r'\{"(\w+)", NAMES\((.+?)\),', git("show", f"{commit}:core/kube/schema/schema_names.c"))
+    short_names = re.findall(r'\{"(\w+)", NAMES\((.+?)\),', git("show", f"{commit}:{schema}/schema_names.c"))
     release = {"resources": [line.split("\t")[1:] for line in table.splitlines() if line.startswith("R\t")], "types": types,
                "kinds": re.findall(r"^T\t(\S+)\t.*gvk=", table, re.M),
                "shortNames": {plural: re.findall(r"\w+", names) for plural, names in short_names},
-               "routes": named(API_ROUTES, "core/controlplane/api") + [f"/api/v1/nodes/node1/proxy{r}" for r in named(KUBELET_ROUTES, "core/node/kubelet", "core/kube/logs")]}
+               "routes": named(API_ROUTES, api) + [f"/api/v1/nodes/node1/proxy{r}" for r in named(KUBELET_ROUTES, *kubelet)]}
     (HERE / f"released/{commit}.json.xz").write_bytes(lzma.compress(json.dumps(release, sort_keys=True).encode()))
 
 
