@@ -50,7 +50,7 @@ def archive_of(n: slots.Node, mkrelease: Path, build: Path) -> tuple[Path, str]:
 
 
 def each_release(n: slots.Node) -> None:
-    """0.2.0 is sent neither a large release nor this build, which it reaches through each release in between"""
+    """0.2.0 is not sent this build, which it reaches through each release in between"""
     n.boot()
     same(n.disk.partitions()["KEELSON-ESP"]["size"] * 512, 34 * MIB)
     archive, version = archive_of(n, releases.TOP / "image/release/mkrelease", releases.BUILD)

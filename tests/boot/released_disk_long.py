@@ -22,13 +22,13 @@ def the_disk_of_e0b860d_confirms_this_release_with_uefi(m: Machine) -> None:
 
 
 def its_data_disk_has_the_backup_of_a_volume(m: Machine) -> None:
-    volumes = Volumes(m.build / "keelson", m.kubeconfig)
+    volumes = Volumes(m.build / "keelson", m.kubeconfig())
     volumes.command("restore", "secret", "--from", "volumes", "--yes")
     volumes.check("secret", "apple")
 
 
 def those_volumes_are_still_encrypted(m: Machine) -> None:
-    m.power_off()
+    m.stop()
     for name in "disk.img", "bulk.img":
         pods.same(encrypted_volumes.readable(m.dir / name, "apple", "banana", "cherry", "damson"), set())
 
@@ -39,4 +39,4 @@ try:
                         its_encrypted_volumes_have_their_files, its_data_disk_has_the_backup_of_a_volume,
                         those_volumes_are_still_encrypted], machine))
 finally:
-    machine.close()
+    machine.down()

@@ -55,17 +55,17 @@ def data_disk(pc: Pc) -> str:
 
 
 def write_volumes(pc: Pc) -> None:
-    volumes, node = Volumes(pc.build / "keelson", pc.kubeconfig), encrypted_volumes.Node(pc.api)
+    volumes, node = Volumes(pc.build / "keelson", pc.kubeconfig()), encrypted_volumes.Node(pc.api())
     node.wait_disk("bulk", "Ready")
     node.apply(encrypted_volumes.storage_class("encrypted", encrypted="true"),
                encrypted_volumes.storage_class("bulk", encrypted="true", disk="bulk"))
     for claim, word, storage_class in ("secret", "apple", "encrypted"), ("deleted", "cherry", "encrypted"), ("bulk", "damson", "bulk"):
         volumes.create(claim, word, "node1", "--storage-class", storage_class)
     volumes.delete("deleted")
-    pods.label(pc.api, "pvc", "secret", {"backup": "yes"})
-    pc.api.create(pods.thing("Backup", "volumes", "machine.keelson.dev/v1alpha1",
-                             spec={"plain": True, "volumes": {"disk": "bulk", "selector": {"matchLabels": {"backup": "yes"}}}}))
-    pods.until(lambda: pc.api.get("backups.machine.keelson.dev", "volumes")["status"]["volumes"]["claims"],
+    pods.label(pc.api(), "pvc", "secret", {"backup": "yes"})
+    pc.api().create(pods.thing("Backup", "volumes", "machine.keelson.dev/v1alpha1",
+                               spec={"plain": True, "volumes": {"disk": "bulk", "selector": {"matchLabels": {"backup": "yes"}}}}))
+    pods.until(lambda: pc.api().get("backups.machine.keelson.dev", "volumes")["status"]["volumes"]["claims"],
                lambda claims: [claim["phase"] for claim in claims] == ["Succeeded"])
     volumes.fill("secret", "banana")
 
@@ -81,7 +81,7 @@ def write(build: Path, out: Path) -> None:
     manifest = [{"Config": "c.json", "RepoTags": ["example.test/starts:1"], "Layers": ["l.tar"]}]
     (pc.dir / "image.tar").write_bytes(layers.tar({"l.tar": layer, "c.json": json.dumps(image).encode(),
                                                    "manifest.json": json.dumps(manifest).encode()}))
-    pc.start(f"{disk.drive('virtio-blk-pci')} {data_disk(pc)}", bios=True, memory_mib=1024)
+    pc.launch(f"{disk.drive('virtio-blk-pci')} {data_disk(pc)}", bios=True, memory_mib=1024)
     pc.wait_ready()
     pods.until(disk.partitions, lambda found: "KEELSON-BOOT" in found)
     pc.api().create(pods.thing("NodeConfiguration", "kept", "machine.keelson.dev/v1alpha1", spec={"config": {"pods": {"max_pods": MAX_PODS}}}))
@@ -92,11 +92,11 @@ def write(build: Path, out: Path) -> None:
                                                                     "resources": {"requests": {"storage": "10Mi"}}}),
                   pods.pod("kept", volume={"persistentVolumeClaim": {"claimName": "kept"}}, nodeName=None,
                            container={"image": "example.test/starts:1", "command": ["/program"]})):
-        pc.api.create(thing)
-    pods.until(lambda: pc.api.logs("kept"), lambda log: log == "start\n", 200)
+        pc.api().create(thing)
+    pods.until(lambda: pc.api().logs("kept"), lambda log: log == "start\n", 200)
     write_volumes(pc)
-    pc.api.create(pods.thing("ConfigMap", "before", data=identity(pc)))
-    pc.unplug()
+    pc.api().create(pods.thing("ConfigMap", "before", data=identity(pc)))
+    pc.kill()
     run("mcopy", "-i", f"{disk.path}@@1M", LOADER, pc.dir / "loader.efi")
     with disk.path.open("rb") as f:
         esp = f.read(disk.offset())
@@ -141,7 +141,7 @@ def identity(pc: Pc) -> dict[str, str]:
 class Machine(Pc):
     def unpack(self, release: str = "a5e3c93") -> None:
         """The administrator's certificate is made here, so that it is valid today."""
-        self.unplug()
+        self.kill()
         run("rm", "-rf", "bulk.img", "image", cwd=self.dir)
         run("tar", "-C", self.dir, "-xf", Path(__file__).with_name(f"disk-{release}.tar.xz").absolute())
         self.disk, self.credentials = Disk(self.dir / "disk.img"), self.dir / "kubeconfig"
@@ -212,7 +212,7 @@ def confirm_in_the_second_slot(m: Machine, release: str, bios: bool) -> None:
         run(m.dir / bios_scripts(m.dir) / "mkbios", next(emulation.DEPS.glob("firmware-*/grub")), m.dir / "bios")
         run("sh", "-ec", f". {bios_scripts(m.dir)}/bios.sh; bios_install bios/grub.img disk.img {GRUB_SECTOR}", cwd=m.dir)
     add_system_image(m)
-    m.start(f"{m.disk.drive('virtio-blk-pci')} {data_disk(m)} {kernel_shutdown.thermal_zone(m)}", firmware=not bios, bios=bios)
+    m.launch(f"{m.disk.drive('virtio-blk-pci')} {data_disk(m)} {kernel_shutdown.thermal_zone(m)}", firmware=not bios, bios=bios)
     m.has_everything(2)
     name = identity(m)["name"]
     old, new = pods.until(lambda: m.api().get("nodemachine", name)["status"]["slots"], lambda slots: slots[1]["state"] == "Good")
@@ -232,12 +232,12 @@ def a_released_bios_boot_loader_starts_this_release_on_trial(m: Machine) -> None
 
 
 def its_encrypted_volumes_have_their_files(m: Machine) -> None:
-    volumes = Volumes(m.build / "keelson", m.kubeconfig)
+    volumes = Volumes(m.build / "keelson", m.kubeconfig())
     volumes.check("secret", "banana")
     volumes.check("bulk", "damson")
     volumes.check_deleted("deleted", "cherry")
-    m.load_busybox()
-    node = encrypted_volumes.Node(m.api)
+    m.load_images("busybox")
+    node = encrypted_volumes.Node(m.api())
     node.use("bulk")
     pods.same(node.run("bulk", "cat /v/folder/name-of-damson"), "content-of-damson\n")
 

@@ -67,7 +67,7 @@ class Node(HostNode):
     def __init__(self) -> None:
         super().__init__()
         subprocess.run(["mount", "--bind", self.data, PLACE], check=True)  # in the test's own namespace
-        atexit.register(subprocess.run, ["umount", "-l", PLACE], check=True)
+        atexit.register(subprocess.check_call, ["umount", "-l", PLACE])
         self.data = PLACE
 
 

@@ -226,12 +226,12 @@ def a_plain_backup_with_a_configured_passphrase_gets_no_other(h: hosts.Hosts) ->
 
 
 def backups_of_earlier_releases_offer_their_node(h: hosts.Hosts) -> None:
-    for version in "0.1.0", "0.2.0", "0.3.0":
+    for version in "0.1.0", "0.2.0", "0.3.0", "0.4.0":
         with tarfile.open(Path(__file__).parents[1] / f"store/released-{version}.tar.xz") as archive:
             backup = archive.extractfile("plain.backup")
             same(w.call("PUT", "backup", backup.read() if backup else b"")[0], 200)
         (node,) = w.plan("restore?replace=released&poweredOff=released", "")["backup"]["nodes"]
-        expect(not node.get("complete") and "name: released" in w.install(*FILES)[0].config, node)
+        expect(node.get("complete", False) == (version == "0.4.0") and "name: released" in w.install(*FILES)[0].config, node)
     assert w.installer
     expect(s3.SECRET_KEY not in w.installer.stop(), "the log has a credential")
 
