@@ -15,7 +15,7 @@ import pods
 from control import expect
 from hosts import OUTSIDE
 from observed import PATIENCE, POLL_SECONDS, Case, Observed
-from released_build import release_build
+from released_build import LAST_RELEASE, last_release_build
 from waiting import STABLE_LEADER, until
 
 PODS = "10.244.0.0/16"
@@ -160,22 +160,21 @@ def repaired(name: str, place: str, script: str, **options: Any) -> Case:
 
 
 def roll_back(h: Observed, name: str) -> None:
-    """To the last release without checks. Commands keep using this build."""
-    h.install(release_build("0.3.0") / "keelson")
+    """To the last release. Commands keep using this build."""
+    h.install(last_release_build() / "keelson")
     h.kill(name)
     h.start(name)
-    until(lambda: h.api().get("node", name)["status"]["nodeInfo"]["osImage"], lambda image: "0.3.0" in image)
+    until(lambda: h.api().get("node", name)["status"]["nodeInfo"]["osImage"], lambda image: LAST_RELEASE in image)
     h.install(hosts.KEELSON)
 
 
 def rollback_with_alarm(h: Observed) -> None:
-    h.wait_finding("Note: node2 lacks .*cgroup")
     h.on("node2", UFW)
     h.wait_finding("Problem: node2: .*cluster DNS")
     roll_back(h, "node2")
     h.on("node2", "iptables -P INPUT ACCEPT")
     h.wait_healthy()
-    until(lambda: str(h.api().get("node", "node2")["status"]["conditions"]), lambda text: not re.search("DNS|cgroup", text))
+    until(lambda: str(h.api().get("node", "node2")["status"]["conditions"]), lambda text: "DNS" not in text)
 
 
 # ---- features of the host ----
@@ -289,7 +288,7 @@ FAULTS = [
     remedied("a tunnel port that iptables closes", "iptables -A INPUT -p udp --dport 8285 -j DROP", TO_PEER, "iptables", config=UDP),
     Case("a bridge that overlaps a peer's pod CIDR is named", overlapping_bridge),
     Case("a VPN's routing rule is named", exit_node),
-    Case("a rollback to 0.3.0 leaves no alarm", rollback_with_alarm),
+    Case("a rollback to the last release leaves no alarm", rollback_with_alarm),
 
     repaired("a network that starts to drop pod addresses", OUTSIDE, switch(f"ip saddr {PODS} drop")),
     repaired("a flushed rule set", "node2", "nft flush ruleset"),

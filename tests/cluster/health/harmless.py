@@ -167,7 +167,7 @@ HARMLESS = [
     state("a new Docker network", lambda h: h.on("node2", "ip link add docker0 up type bridge; ip addr add 172.17.0.1/16 dev docker0")),
     state("a cordoned node", lambda h: h.api().patch("node", "node2", {"spec": {"unschedulable": True}})),
     state("a worker behind NAT", seconds=SILENT_PEER_SECONDS, prepare=behind_nat, paths=("dns", "api")),
-    state("a peer with 0.3.0", older_peer, SILENT_PEER_SECONDS),
+    state("a peer with the last release", older_peer, SILENT_PEER_SECONDS),
     Case("a peer without checks raises no alarm", foreign_peer, nodes=1),
     state("the path to a node that is off", power_off, SILENT_PEER_SECONDS, "node2 is not Ready"),
     state("a suspended cluster", suspend, 20, "is not Ready", in_sample=True),

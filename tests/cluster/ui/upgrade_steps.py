@@ -11,12 +11,13 @@ from pathlib import Path
 import hosts
 from page import Page
 from pods import same
-from releases import Releases
+from releases import Releases, newer
 from shop import MACHINE, Shop
 
-ADDRESS, VERSION = f"{hosts.NETWORK}.1", "0.3.1"
-SOURCES = {"Pull from a registry": {"Image": "keelson.example/release:0.3.2", "Version": "0.3.2"},
-           "Already on the nodes (roll back)": {"Version": "0.2.9"}}
+ADDRESS = f"{hosts.NETWORK}.1"
+OLDER, RUNNING, VERSION, LATER = map(newer, range(1, 5))  # the skew policy counts the hosts too
+SOURCES = {"Pull from a registry": {"Image": f"keelson.example/release:{LATER}", "Version": LATER},
+           "Already on the nodes (roll back)": {"Version": OLDER}}
 
 
 class Kubelet(http.server.BaseHTTPRequestHandler):
@@ -50,7 +51,7 @@ def add_appliance(shop: Shop) -> None:
         "addresses": [{"type": "InternalIP", "address": ADDRESS}], "daemonEndpoints": {"kubeletEndpoint": {"Port": server.server_address[1]}}})
     shop.create(MACHINE, "NodeMachine", "edge")
     shop.patch("nodemachine/edge", "--subresource=status", "--as=system:node:edge", "--as-group=system:nodes",
-               status={"appliance": True, "bootID": boot, "version": "0.3.0"})
+               status={"appliance": True, "bootID": boot, "version": RUNNING})
 
 
 def release(shop: Shop, architecture: str = "amd64") -> Path:
