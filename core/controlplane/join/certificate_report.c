@@ -6,7 +6,7 @@
 #include "lib/base/str_buffer.h"
 #include "lib/codec/time.h"
 
-enum { RETRY_MS = 5000, TRUST_FIRST_MS = 1000, TRUST_MAX_MS = 60 * 60 * 1000, TRUST_CHECKS = 12 };
+enum { TRUST_FIRST_MS = 1000, TRUST_MAX_MS = 60 * 60 * 1000, TRUST_CHECKS = 12 };
 
 static void set_time(struct arena *a, struct json *notes, const char *name, int64_t seconds)
 {
@@ -38,46 +38,22 @@ static int describe(const struct certificate_report *r, struct arena *a, struct 
     return 0;
 }
 
-static void patched(void *ctx, const struct client_reply *reply)
-{
-    struct certificate_report *r = ctx;
-    r->call = NULL;
-    if (reply->rc < 0 && reply->status && reply->status != 404)
-        log_warn("cannot report the node's certificates: %s", reply->message);
-    loop_timer_set(r->env->loop, &r->report_timer, reply->rc < 0 ? RETRY_MS : TRUST_FIRST_MS);
-}
-
-static int patch(struct certificate_report *r, struct arena *a, const struct json *body)
-{
-    CLEANUP_BUF struct buf text;
-    buf_init(&text, LIMIT_OBJECT_BYTES);
-    json_write(&text, body);
-    const struct client_request request = {
-        .method = "PATCH",
-        .path = client_path(a, NULL, "v1", NULL, "nodes", r->env->start.node_name, NULL),
-        .content_type = "application/merge-patch+json",
-        .body = buf_str(&text)};
-    return a->failed || text.failed ? -E_NOMEM
-                                    : client_do(r->client, &request, patched, r, &r->call);
-}
-
 static void report(void *ctx)
 {
     struct certificate_report *r = ctx;
     CLEANUP_ARENA struct arena a;
     const struct object *node = cache_get(r->self, "", r->env->start.node_name);
-    bool differs = false;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    if (!node || r->call)
+    if (!node)
         return;
-    const struct json *have = json_path(object_json(node, &a), "metadata.annotations");
-    struct json *body = json_new(&a, JSON_OBJECT);
-    struct json *notes = json_object_at(&a, json_object_at(&a, body, "metadata"), "annotations");
-    int rc = describe(r, &a, notes);
-    for (const struct json *m = json_first(notes); m; m = m->next)
-        differs |= !json_equal(m, json_get_str(have, m->key));
-    if (rc < 0 || a.failed || (differs && patch(r, &a, body) < 0))
-        loop_timer_set(r->env->loop, &r->report_timer, RETRY_MS);
+    struct json *patch = json_new(&a, JSON_OBJECT);
+    const int rc =
+        describe(r, &a, json_object_at(&a, json_object_at(&a, patch, "metadata"), "annotations"));
+    a.failed |= rc == -E_NOMEM;
+    if (rc < 0 && !a.failed)
+        log_warn("cannot read the node's client certificate: %s", err_text(rc));
+    else
+        node_writer_sync(&r->writer, &a, object_json(node, &a), patch, NULL);
 }
 
 /* Repeated, because the API server that responds may not have the new bundle yet. */
@@ -103,8 +79,7 @@ static void node_changed(void *ctx, struct object *old, struct object *new)
         return;
     const struct str wanted = json_str(
         json_get(json_path(object_read(new, &a), "metadata.annotations"), NODE_WANTED_TRUST));
-    if (!loop_timer_armed(&r->report_timer))
-        loop_timer_set(r->env->loop, &r->report_timer, 0);
+    node_writer_wake(&r->writer);
     if (wanted.n != sizeof r->wanted - 1 || str_is(wanted, r->wanted))
         return;
     STR_MUST_COPY(r->wanted, sizeof r->wanted, wanted);
@@ -121,7 +96,7 @@ void certificate_report_update(struct certificate_report *r, const struct keys_i
     r->serving_issuer = cert.issuer_id;
     if (!r->listener)
         return;
-    loop_timer_set(r->env->loop, &r->report_timer, 0);
+    node_writer_wake(&r->writer);
     if (r->wanted[0] && !loop_timer_armed(&r->trust_timer)) { /* a late response may be outdated */
         backoff_reset(&r->trust_backoff);
         loop_timer_set(r->env->loop, &r->trust_timer, TRUST_FIRST_MS);
@@ -136,9 +111,12 @@ int certificate_report_start(struct certificate_report *r, struct role_env *env,
         return 0;
     r->env = env;
     r->api = api;
-    r->client = client;
     r->self = self;
-    loop_timer_init(&r->report_timer, report, r);
+    node_writer_init(&r->writer, &(struct node_writer_options){.client = client,
+                                                               .node_name = env->start.node_name,
+                                                               .subject = "certificate annotations",
+                                                               .ready = report,
+                                                               .ctx = r});
     loop_timer_init(&r->trust_timer, check_trust, r);
     return cache_listen(self, &handlers, r, &r->listener);
 }
@@ -148,10 +126,7 @@ void certificate_report_done(struct certificate_report *r)
     if (!r->listener)
         return;
     cache_unlisten(r->listener);
-    loop_timer_cancel(r->env->loop, &r->report_timer);
+    node_writer_done(&r->writer);
     loop_timer_cancel(r->env->loop, &r->trust_timer);
-    if (r->call)
-        client_cancel(r->client, r->call);
     r->listener = NULL;
-    r->call = NULL;
 }

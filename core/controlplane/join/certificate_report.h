@@ -5,17 +5,17 @@
 
 #include "controlplane/join/api_client.h"
 #include "kube/client/cache.h"
+#include "kube/client/node_writer.h"
 #include "kube/machine_api/node_certificates.h"
 #include "lib/base/backoff.h"
 
 struct certificate_report { /* zeroed at first; the members are the module's */
     struct role_env *env;
     struct api_client *api;
-    struct client *client;
     struct cache *self;
     struct cache_listener *listener;
-    struct client_call *call;
-    struct loop_timer report_timer, trust_timer;
+    struct node_writer writer;
+    struct loop_timer trust_timer;
     struct backoff trust_backoff;
     int64_t serving_until_s;
     uint64_t serving_issuer;

@@ -45,7 +45,7 @@ struct data_disks {
     const struct json *configured;
     struct arena arena;     /* of `published` */
     struct json *published; /* NULL: not known yet */
-    struct data_disks_annotation annotation;
+    struct node_writer annotation;
     struct map failures; /* by name */
     struct loop_timer poll;
     struct backoff poll_backoff;
@@ -304,7 +304,7 @@ static void sync_data_disks(void *self, const struct json *machine, const struct
     if (d->published) {
         machine_agent_set_status(d->agent, "dataDisks",
                                  json_count(d->published) ? d->published : NULL);
-        data_disks_annotation_sync(&d->annotation, d->published, node);
+        data_disks_annotation_sync(&d->annotation, d->agent, d->published, node);
     } else if (!d->active &&
                (json_path(machine, "status.dataDisks") || data_disks_annotation_of(node).n)) {
         d->active = true; /* the last one has been removed from the configuration */
@@ -326,7 +326,7 @@ static int start(struct machine_agent *agent, void **ret_self)
     struct data_disks *d = mem_zalloc(sizeof *d);
     if (!d)
         return -E_NOMEM;
-    d->agent = d->annotation.agent = agent;
+    d->agent = agent;
     d->options = machine_agent_options(agent);
     d->configured = json_path(d->options->settings, "storage.data_disks");
     d->active = json_count(d->configured);
@@ -342,7 +342,7 @@ static void stop(void *self)
     struct data_disks *d = self;
     d->options->operations.cancel(d->options->operations.self, d);
     loop_timer_cancel(d->options->loop, &d->poll);
-    data_disks_annotation_done(&d->annotation);
+    node_writer_done(&d->annotation);
     map_done(&d->failures, mem_free);
     arena_done(&d->arena);
     mem_free(d);

@@ -1,6 +1,7 @@
 /* See node_balancers.h. */
 #include "node/service_proxy/node_balancers.h"
 
+#include "kube/client/node_writer.h"
 #include "kube/machine_api/node_balancer.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
@@ -27,7 +28,7 @@ struct node_balancers {
     bool scan_failed; /* then every port counts as in use */
     bool addrs_changed, services_known;
     struct loop_timer poll;
-    struct client_call *report;
+    struct node_writer writer;
 };
 
 static const char *protocol_name(enum rules_protocol protocol)
@@ -97,14 +98,6 @@ static void add_ports(const struct node_balancers *all, const struct entry *e, b
 
 /* ---- reporting ---- */
 
-static void on_reported(void *ctx, const struct client_reply *reply)
-{
-    struct node_balancers *all = ctx;
-    all->report = NULL;
-    if (reply->rc < 0)
-        log_debug("reporting the ports in use: %s", reply->message); /* the next poll repeats it */
-}
-
 /* False also when memory runs out. */
 static bool has_all(struct str list, struct str wanted)
 {
@@ -120,24 +113,13 @@ static bool has_all(struct str list, struct str wanted)
 static void report(struct node_balancers *all, struct str in_use)
 {
     struct arena a CLEANUP_ARENA = {0};
-    struct buf body CLEANUP_BUF = {0};
     const struct str reported = buf_str(&all->reported);
-    if (all->report || (has_all(reported, in_use) && has_all(in_use, reported)))
+    if (!all->o->self || (has_all(reported, in_use) && has_all(in_use, reported)))
         return;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    buf_init(&body, LIMIT_BODY_BYTES);
-    buf_puts(&body, "{\"metadata\":{\"annotations\":{\"" NODE_PORTS_IN_USE "\":");
-    if (in_use.n)
-        json_write_string(&body, in_use);
-    buf_puts(&body, in_use.n ? "}}}" : "null}}}");
-    const struct client_request request = {
-        .method = "PATCH",
-        .path = client_path(&a, NULL, "v1", NULL, "nodes", all->o->node_name, NULL),
-        .content_type = "application/merge-patch+json",
-        .body = buf_str(&body)};
-    if (!request.path || body.failed ||
-        client_do(all->o->client, &request, on_reported, all, &all->report) < 0)
-        log_debug("reporting the ports in use: cannot send the request");
+    node_writer_sync(&all->writer, &a,
+                     object_read(cache_get(all->o->self, "", all->o->node_name), &a),
+                     node_annotation_patch(&a, NODE_PORTS_IN_USE, in_use), NULL);
 }
 
 static void on_poll(void *ctx)
@@ -311,6 +293,11 @@ int node_balancers_new(const struct proxy_options *o, void (*stale)(void *ctx, c
         return -E_NOMEM;
     *all = (struct node_balancers){.o = o, .stale = stale, .ctx = ctx, .scanned_ms = -1};
     loop_timer_init(&all->poll, on_poll, all);
+    node_writer_init(&all->writer, &(struct node_writer_options){.client = o->client,
+                                                                 .node_name = o->node_name,
+                                                                 .subject = "list of ports in use",
+                                                                 .ready = on_poll,
+                                                                 .ctx = all});
     const int rc = o->self ? cache_listen(o->self, &handlers, all, &all->listener) : 0;
     if (rc < 0) {
         mem_free(all);
@@ -327,8 +314,7 @@ void node_balancers_free(struct node_balancers *all)
     loop_timer_cancel(all->o->client->loop, &all->poll);
     if (all->listener)
         cache_unlisten(all->listener);
-    if (all->report)
-        client_cancel(all->o->client, all->report);
+    node_writer_done(&all->writer);
     map_done(&all->by_service, entry_free);
     map_done(&all->host_ports, NULL);
     map_done(&all->listening, NULL);

@@ -115,7 +115,7 @@ static void on_node(void *ctx, struct object *old, struct object *new)
 
 static void on_node_synced(void *ctx)
 {
-    csi_in_use_relisted(ctx);
+    csi_in_use_update(ctx);
 }
 
 /* ---- life ---- */

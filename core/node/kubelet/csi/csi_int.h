@@ -87,8 +87,7 @@ void csi_node_info_update(struct node *n, const char *driver);
 /* ---- in_use.c ---- */
 int csi_in_use_new(struct csi *c) MUST_CHECK;
 void csi_in_use_free(struct csi *c);
-void csi_in_use_update(struct csi *c);   /* the Node or the set of attachable volumes has changed */
-void csi_in_use_relisted(struct csi *c); /* the Node's cache */
+void csi_in_use_update(struct csi *c); /* the Node or the set of attachable volumes has changed */
 void csi_in_use_classify(struct csi_volume *v); /* by its CSIDriver: is it attachable? */
 void csi_in_use_remove(struct csi_volume *v);
 bool csi_in_use_pending(const struct csi *c); /* a write is due, and none has failed */

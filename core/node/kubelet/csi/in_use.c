@@ -8,49 +8,19 @@
  *
  * One write is pending at a time, and carries all changes since the last.
  */
+#include "kube/client/node_writer.h"
 #include "kube/volume/attachment.h"
 #include "lib/base/limits.h"
-#include "lib/base/log.h"
 #include "node/kubelet/csi/csi_int.h"
-
-enum { BACKOFF_MAX_MS = 8 * 1000 };
 
 struct csi_in_use {
     struct csi *csi;
     struct list volumes; /* the attachable ones */
     struct loop_timer timer;
-    struct client_call *call;
-    struct csi_backoff backoff;
-    int64_t written_version;
-    bool uncertain; /* a write has failed, and may have been applied */
+    struct node_writer writer;
 };
 
-static void write_failed(struct csi_in_use *u, const char *why)
-{
-    u->uncertain = true;
-    csi_backoff_fail(&u->backoff, csi_now_ms(u->csi), BACKOFF_MAX_MS);
-    if (u->backoff.delay_ms == BACKOFF_MAX_MS)
-        log_warn("reporting the node's volumesInUse: %s", why);
-    loop_timer_set(u->csi->node->loop, &u->timer, u->backoff.delay_ms);
-}
-
-static void on_written(void *ctx, const struct client_reply *r)
-{
-    struct csi_in_use *u = ctx;
-    struct arena a CLEANUP_ARENA;
-    arena_init(&a, LIMIT_REQUEST_ARENA);
-    u->call = NULL;
-    const struct json *node = r->rc == 0 ? csi_parse(&a, r->body) : NULL;
-    if (str_to_i64(json_path_str(node, "metadata.resourceVersion"), &u->written_version) < 0) {
-        write_failed(u, r->rc < 0 ? r->message : "the response cannot be read");
-        return;
-    }
-    u->uncertain = false;
-    u->backoff = (struct csi_backoff){0};
-    csi_in_use_update(u->csi);
-}
-
-static void write_status(struct csi_in_use *u, struct arena *a)
+static struct json *status_patch(struct csi_in_use *u, struct arena *a)
 {
     struct json *patch = json_new(a, JSON_OBJECT), *names = json_new(a, JSON_ARRAY);
     struct csi_volume *v;
@@ -59,12 +29,7 @@ static void write_status(struct csi_in_use *u, struct arena *a)
     }
     json_set_path(a, patch, "status.volumesInUse",
                   json_count(names) ? names : json_new(a, JSON_NULL));
-    const struct csi_api_request r = {
-        "PATCH", client_path(a, NULL, "v1", NULL, "nodes", u->csi->node->o.node_name, "status"),
-        patch, on_written, u};
-    int rc = a->failed ? -E_NOMEM : csi_api_send(u->csi->node, &r, &u->call);
-    if (rc < 0)
-        write_failed(u, err_text(rc));
+    return patch;
 }
 
 /* member: of each element, or NULL for the elements themselves. */
@@ -103,21 +68,18 @@ static void sync_status(void *ctx)
     struct arena a CLEANUP_ARENA;
     struct map in_use = {0}, attached = {0};
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    if (u->call || !c->recovered || (c->volumes.count && !c->driver_objects_synced) || !self ||
+    if (!c->recovered || (c->volumes.count && !c->driver_objects_synced) || !self ||
         cache_is_restored(c->node->self))
         return;
-    if (u->uncertain) {
-        write_status(u, &a);
-        return;
-    }
-    if (self->resource_version < u->written_version)
-        return;
-    const struct json *status = json_get(object_json(self, &a), "status");
-    if (a.failed || collect(json_get(status, "volumesInUse"), NULL, &in_use) < 0 ||
+    const struct json *node = object_json(self, &a), *status = json_get(node, "status");
+    if (collect(json_get(status, "volumesInUse"), NULL, &in_use) < 0 ||
         collect(json_get(status, "volumesAttached"), "name", &attached) < 0)
-        write_failed(u, "out of memory");
-    else if (!compare(u, &in_use, &attached))
-        write_status(u, &a);
+        a.failed = true;
+    const bool correct = !a.failed && node_writer_is_current(&u->writer, self->resource_version) &&
+                         compare(u, &in_use, &attached);
+    /* A list in another order is correct, too. */
+    node_writer_sync(&u->writer, &a, node,
+                     correct ? json_new(&a, JSON_OBJECT) : status_patch(u, &a), NULL);
     map_done(&in_use, NULL);
     map_done(&attached, NULL);
 }
@@ -129,12 +91,9 @@ void csi_in_use_update(struct csi *c)
                        attachment_list_delay_ms(c->volumes.count));
 }
 
-/* A restored datastore may have lower versions. A write shows which ones are current. */
-void csi_in_use_relisted(struct csi *c)
+static void writer_ready(void *csi)
 {
-    const struct object *self = cache_get(c->node->self, "", c->node->o.node_name);
-    c->in_use->uncertain |= self && self->resource_version < c->in_use->written_version;
-    csi_in_use_update(c);
+    csi_in_use_update(csi);
 }
 
 static void set_attachable(struct csi_volume *v, bool attachable)
@@ -164,7 +123,8 @@ void csi_in_use_remove(struct csi_volume *v)
 
 bool csi_in_use_pending(const struct csi *c)
 {
-    return !c->in_use->uncertain && (c->in_use->call || loop_timer_armed(&c->in_use->timer));
+    return !node_writer_is_failing(&c->in_use->writer) &&
+           (node_writer_is_pending(&c->in_use->writer) || loop_timer_armed(&c->in_use->timer));
 }
 
 int csi_in_use_new(struct csi *c)
@@ -175,6 +135,11 @@ int csi_in_use_new(struct csi *c)
     u->csi = c;
     list_init(&u->volumes);
     loop_timer_init(&u->timer, sync_status, u);
+    node_writer_init(&u->writer, &(struct node_writer_options){.client = c->node->client,
+                                                               .node_name = c->node->o.node_name,
+                                                               .subject = "volumesInUse",
+                                                               .ready = writer_ready,
+                                                               .ctx = c});
     return 0;
 }
 
@@ -182,8 +147,7 @@ void csi_in_use_free(struct csi *c)
 {
     if (!c->in_use)
         return;
-    if (c->in_use->call)
-        client_cancel(c->node->client, c->in_use->call);
+    node_writer_done(&c->in_use->writer);
     loop_timer_cancel(c->node->loop, &c->in_use->timer);
     mem_free(c->in_use);
 }

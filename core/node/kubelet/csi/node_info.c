@@ -6,6 +6,7 @@
  * The Node comes first, because sidecars read the labels that the CSINode names. Labels stay when
  * a driver goes, as volumes still refer to them.
  */
+#include "kube/client/node_writer.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
@@ -27,7 +28,8 @@ struct csi_node_info {
     struct update *current;
     char node_uid[UID_TEXT];
     char synced_uid[UID_TEXT]; /* of the Node that csi_node_info_sync saw last */
-    struct client_call *call;
+    struct node_writer writer;
+    struct client_call *call; /* for the CSINode */
     struct loop_timer timer;
     struct csi_backoff backoff;
 };
@@ -74,12 +76,12 @@ static void fail(struct csi_node_info *ni, int rc, const char *why)
 }
 
 static void send_request(struct csi_node_info *ni, struct arena *a, const char *method,
-                         const char *resource, const struct json *body, client_reply_fn *done)
+                         const struct json *body, client_reply_fn *done)
 {
-    const char *group = cstr_eq(resource, "csinodes") ? "storage.k8s.io" : NULL;
     const char *name = cstr_eq(method, "POST") ? NULL : ni->node->o.node_name;
     const struct csi_api_request r = {
-        method, client_path(a, group, "v1", NULL, resource, name, NULL), body, done, ni};
+        method, client_path(a, "storage.k8s.io", "v1", NULL, "csinodes", name, NULL), body, done,
+        ni};
     int rc = a->failed ? -E_NOMEM : csi_api_send(ni->node, &r, &ni->call);
     if (rc < 0)
         fail(ni, rc, err_text(rc));
@@ -159,7 +161,7 @@ static void get_csi_node(void *ctx, const struct client_reply *r)
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_REQUEST_ARENA);
     if (accept_reply(ctx, r))
-        send_request(ctx, &a, "GET", "csinodes", NULL, on_csi_node);
+        send_request(ctx, &a, "GET", NULL, on_csi_node);
 }
 
 /* Only an entry's limit is mutable: any other change removes the entry first. */
@@ -185,7 +187,7 @@ static void patch_csi_node(struct csi_node_info *ni, struct arena *a, const stru
         json_append(a, drivers, entry);
     json_set_path(a, patch, "metadata.resourceVersion",
                   json_clone(a, json_path(csi_node, "metadata.resourceVersion")));
-    send_request(ni, a, "PATCH", "csinodes", patch, replaces ? get_csi_node : on_written);
+    send_request(ni, a, "PATCH", patch, replaces ? get_csi_node : on_written);
 }
 
 static void on_csi_node(void *ctx, const struct client_reply *r)
@@ -204,14 +206,23 @@ static void on_csi_node(void *ctx, const struct client_reply *r)
     if (a.failed)
         fail(ni, -E_NOMEM, "out of memory");
     else if (!csi_node)
-        send_request(ni, &a, "POST", "csinodes", csi_node_new(ni, &a, entry), on_written);
+        send_request(ni, &a, "POST", csi_node_new(ni, &a, entry), on_written);
     else if (owner.n && !str_is(owner, ni->node_uid)) /* it is about to be garbage collected */
-        send_request(ni, &a, "DELETE", "csinodes", NULL, get_csi_node);
+        send_request(ni, &a, "DELETE", NULL, get_csi_node);
     else
         patch_csi_node(ni, &a, csi_node, entry);
 }
 
 /* ---- the Node ---- */
+
+/* The queue repeats a driver's update as a whole, so the writer has no `ready`. */
+static void send_node_request(struct csi_node_info *ni, struct arena *a, enum node_request request,
+                              const struct json *body, client_reply_fn *done)
+{
+    const int rc = node_writer_send(&ni->writer, a, request, body, done);
+    if (rc < 0)
+        fail(ni, rc, err_text(rc));
+}
 
 static void patch_annotation(struct arena *a, const struct json *node, const char *driver,
                              const struct json *info, struct json *metadata)
@@ -246,9 +257,9 @@ static void on_node(void *ctx, const struct client_reply *r)
         if (!json_get_str(json_path(node, "metadata.labels"), l->key))
             json_set_key(&a, json_object_at(&a, metadata, "labels"), l->key, json_clone(&a, l));
     if (json_count(metadata))
-        send_request(ni, &a, "PATCH", "nodes", patch, get_csi_node);
+        send_node_request(ni, &a, NODE_PATCH, patch, get_csi_node);
     else
-        send_request(ni, &a, "GET", "csinodes", NULL, on_csi_node);
+        send_request(ni, &a, "GET", NULL, on_csi_node);
 }
 
 static void begin_next(void *ctx)
@@ -259,7 +270,7 @@ static void begin_next(void *ctx)
     if (ni->current || !(ni->current = LIST_FIRST(&ni->queue, struct update, link)))
         return;
     list_remove(&ni->current->link);
-    send_request(ni, &a, "GET", "nodes", NULL, on_node);
+    send_node_request(ni, &a, NODE_GET, NULL, on_node);
 }
 
 void csi_node_info_update(struct node *n, const char *driver)
@@ -297,6 +308,11 @@ int csi_node_info_open(struct node *n)
     ni->node = n;
     list_init(&ni->queue);
     loop_timer_init(&ni->timer, begin_next, ni);
+    node_writer_init(&ni->writer,
+                     &(struct node_writer_options){.client = n->client,
+                                                   .node_name = n->o.node_name,
+                                                   .subject = "CSI labels and annotation",
+                                                   .ctx = ni});
     return 0;
 }
 
@@ -308,6 +324,7 @@ void csi_node_info_free(struct node *n)
         return;
     if (ni->call)
         client_cancel(n->client, ni->call);
+    node_writer_done(&ni->writer);
     loop_timer_cancel(n->loop, &ni->timer);
     LIST_EACH_SAFE (u, next, &ni->queue, link) {
         mem_free(u);

@@ -1,9 +1,9 @@
 /* See tunnel_offer.h. */
 #include "node/kubelet/network/tunnel_offer.h"
 
+#include "kube/client/node_writer.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
-#include "lib/codec/json_format.h"
 #include "lib/codec/time.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/network/network.h"
@@ -23,7 +23,7 @@ struct tunnel_manager {
     bool encrypt;
     uint16_t udp_port;
     bool running, busy;
-    struct client_call *patch;
+    struct node_writer writer;
     unsigned asked, opened; /* kinds, of this runtime */
     unsigned preferred;     /* by others */
     unsigned idle;          /* open for nobody, since `linger` was set */
@@ -148,23 +148,17 @@ static void open_kinds(struct tunnel_manager *o, const struct offer *offered, un
 static void announced(void *ctx, const struct client_reply *r)
 {
     struct tunnel_manager *o = ctx;
-    o->patch = NULL;
     o->turned &= r->rc < 0;
-    if (r->rc < 0)
-        log_warn("the node's tunnels are not announced yet: %s", r->message);
-    if (!loop_timer_armed(&o->timer))
-        later(o, RETRY_MS); /* as a rule the changed Node comes first */
 }
 
-static void put_note(struct buf *out, const char *name, const char *value)
+static void put_note(struct arena *a, struct json *notes, const char *name, const char *value)
 {
-    json_format(out, value ? "\"%s\":\"%s\"," : "\"%s\":%s,", name, value ? value : "null");
+    json_set(a, notes, name, value ? json_new_cstr(a, value) : json_new(a, JSON_NULL));
 }
 
-static void announce(struct tunnel_manager *o, struct arena *a, const struct offer *next,
-                     bool new_key)
+static void announce(struct tunnel_manager *o, struct arena *a, const struct json *node,
+                     const struct offer *next, bool new_key)
 {
-    struct buf body CLEANUP_BUF = {0};
     char key[TUNNEL_KEY_TEXT], now[TIME_TEXT];
     const char *open = tunnel_name(next->kind);
     const bool has_key = tunnel_key_given(&next->key);
@@ -173,20 +167,14 @@ static void announce(struct tunnel_manager *o, struct arena *a, const struct off
             open = arena_printf(a, "%s,%s", open, tunnel_name(k));
     base64_encode(key, next->key.bytes, sizeof next->key.bytes);
     time_format(node_now_s(o->node) * 1000000, now);
-    buf_init(&body, LIMIT_OBJECT_BYTES);
-    buf_puts(&body, "{\"metadata\":{\"annotations\":{");
+    struct json *patch = json_new(a, JSON_OBJECT);
+    struct json *notes = json_object_at(a, json_object_at(a, patch, "metadata"), "annotations");
     if (new_key) {
-        put_note(&body, KEY, has_key ? key : NULL);
-        put_note(&body, KEY_MADE, has_key ? now : NULL);
+        put_note(a, notes, KEY, has_key ? key : NULL);
+        put_note(a, notes, KEY_MADE, has_key ? now : NULL);
     }
-    json_format(&body, "\"" OPEN "\":\"%s\"}}}", open ? open : "");
-    const struct client_request r = {
-        .method = "PATCH",
-        .path = client_path(a, NULL, "v1", NULL, "nodes", o->node->o.node_name, NULL),
-        .content_type = "application/merge-patch+json",
-        .body = buf_str(&body)};
-    if (a->failed || body.failed || client_do(o->node->client, &r, announced, o, &o->patch) < 0)
-        later(o, RETRY_MS);
+    put_note(a, notes, OPEN, open ? open : "");
+    node_writer_sync(&o->writer, a, node, patch, announced);
 }
 
 /* ---- deciding ---- */
@@ -219,7 +207,7 @@ static void step(void *ctx)
         return;
     arena_init(&a, LIMIT_REQUEST_ARENA);
     const struct json *node = object_json(self, &a);
-    if (!node || o->patch) {
+    if (!node || node_writer_is_pending(&o->writer)) {
         later(o, RETRY_MS / 50);
         return;
     }
@@ -241,7 +229,7 @@ static void step(void *ctx)
                                      : NULL);
     set_opened(o, next.open);
     if (new_key || !offer_same(&next, &offered))
-        announce(o, &a, &next, new_key);
+        announce(o, &a, node, &next, new_key);
     else if (keyed && key_left_s(o, node) <= 0)
         open_kinds(o, &offered, next.open, true);
     else if (keyed)
@@ -271,6 +259,11 @@ int tunnel_manager_new(struct node *n, struct tunnel_manager **ret_tunnel_manage
     o->preferred = ~0u; /* until the others are known */
     loop_timer_init(&o->timer, step, o);
     loop_timer_init(&o->linger, step, o);
+    node_writer_init(&o->writer, &(struct node_writer_options){.client = n->client,
+                                                               .node_name = n->o.node_name,
+                                                               .subject = "tunnel annotations",
+                                                               .ready = step,
+                                                               .ctx = o});
     int rc = cache_listen(n->self, &handlers, o, &o->listener);
     if (rc < 0)
         mem_free(o);
@@ -283,8 +276,7 @@ void tunnel_manager_free(struct tunnel_manager *o)
 {
     if (!o)
         return;
-    if (o->patch)
-        client_cancel(o->node->client, o->patch);
+    node_writer_done(&o->writer);
     loop_timer_cancel(o->node->loop, &o->timer);
     loop_timer_cancel(o->node->loop, &o->linger);
     cache_unlisten(o->listener);

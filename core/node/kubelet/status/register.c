@@ -11,6 +11,7 @@
 
 #include <stdio.h>
 
+#include "kube/client/node_writer.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/codec/patch.h"
@@ -34,7 +35,7 @@ enum {
     RETRY_FIRST_MS = 200,
     UNTIL_READY_MS = 10, /* what changed meanwhile may be all that was missing */
     RESTART_MS = 5 * 1000,
-    FIRST_LONGEST_MS = 800,
+    FIRST_LONGEST_MS = 800, /* the API may be starting beside us */
     RETRY_LONGEST_MS = 7 * 1000, /* upstream's for leases */
 };
 
@@ -47,16 +48,15 @@ struct registration {
     bool pods_allowed;   /* likewise */
     uint64_t reported_hash;
     int64_t agreed_version; /* of the Node object that was found to say what we do; 0 after a change here */
-    int64_t reported_ms, status_retry_ms, lease_retry_ms, renewed_ms;
+    int64_t reported_ms, lease_retry_ms, renewed_ms;
     int64_t silent_until_ms; /* see restarting() */
-    int64_t relabel_ms;      /* when a failed patch of the labels is retried; 0: none has failed */
     char *uid; /* of the Node object */
     char acquired[TIME_TEXT]; /* this process's first renewal of the lease; or "" */
-    struct client_call *status_call, *lease_call;
+    struct node_writer creation, labels, status;
+    struct client_call *lease_call;
 };
 
 static const char merge_patch[] = "application/merge-patch+json";
-static const char strategic_patch[] = "application/strategic-merge-patch+json";
 
 static int ask(struct registration *r, const char *method, const char *path, const char *type,
                const struct json *body, client_reply_fn *done, struct client_call **ret_call)
@@ -82,23 +82,17 @@ static int64_t longer(int64_t ms)
 static void status_later(struct registration *r, int64_t delay_ms)
 {
     r->status_busy = false;
-    r->status_call = NULL;
     int64_t soon = r->reported_ready ? RETRY_FIRST_MS : UNTIL_READY_MS;
-    if (r->status_again && delay_ms > soon && r->status_retry_ms == RETRY_FIRST_MS)
+    if (r->status_again && delay_ms > soon)
         delay_ms = soon;
     r->status_again = false;
     loop_timer_set(r->node->loop, &r->status_timer, delay_ms);
 }
 
-static void status_failed(struct registration *r, const char *what, const char *message)
+/* The writer that has failed calls on_status_timer later. */
+static void status_failed(struct registration *r)
 {
-    if (r->status_retry_ms >= RETRY_LONGEST_MS)
-        log_warn("%s: %s", what, message);
-    int64_t delay = r->status_retry_ms;
-    r->status_retry_ms = longer(delay);
-    if (!r->created && delay > FIRST_LONGEST_MS)
-        delay = FIRST_LONGEST_MS; /* the API may be starting beside us */
-    status_later(r, delay);
+    r->status_busy = r->status_again = false;
 }
 
 static void remember_uid(struct registration *r, struct str body)
@@ -123,10 +117,9 @@ static void reported(void *ctx, const struct client_reply *reply)
         r->created = false; /* somebody deleted it: registered anew */
     if (reply->rc < 0) {
         r->reported_hash = 0;
-        status_failed(r, "reporting the node's status", reply->message);
+        status_failed(r);
         return;
     }
-    r->status_retry_ms = RETRY_FIRST_MS;
     r->reported_ms = loop_now_ms(r->node->loop);
     if (r->reported_ready)
         node_reached(r->node, NODE_READY);
@@ -204,9 +197,8 @@ static void report(struct registration *r)
     /* Addresses are merged by their type, which several may have. */
     json_set_cstr(&a, json_append(&a, json_get(status, "addresses"), json_new(&a, JSON_OBJECT)), "$patch", "replace");
     json_set(&a, body, "status", status);
-    const char *path = client_path(&a, NULL, "v1", NULL, "nodes", n->o.node_name, "status");
-    if (a.failed || ask(r, "PATCH", path, strategic_patch, body, reported, &r->status_call) < 0) {
-        status_failed(r, "reporting the node's status", "cannot send a request to the API server");
+    if (node_writer_send(&r->status, &a, NODE_PATCH, body, reported) < 0) {
+        status_failed(r);
         return;
     }
     r->reported_hash = hash;
@@ -227,7 +219,7 @@ static void labelled(void *ctx, const struct client_reply *reply)
 {
     struct registration *r = ctx;
     if (reply->rc < 0 && reply->rc != -E_EXISTS) {
-        status_failed(r, "registering the node", reply->message);
+        status_failed(r);
         return;
     }
     if (reply->rc == 0)
@@ -238,12 +230,8 @@ static void labelled(void *ctx, const struct client_reply *reply)
 /* The webhook that rejects the patch may need this node to be Ready. */
 static void relabelled(void *ctx, const struct client_reply *reply)
 {
-    struct registration *r = ctx;
-    if (reply->rc < 0) {
-        log_warn("updating the node's labels and annotations: %s", reply->message);
-        r->relabel_ms = loop_now_ms(r->node->loop) + RELABEL_MS;
-    }
-    registered(r);
+    (void)reply;
+    registered(ctx);
 }
 
 static bool patch_changes(struct arena *a, struct str stored, const struct json *patch)
@@ -254,45 +242,63 @@ static bool patch_changes(struct arena *a, struct str stored, const struct json 
            !json_equal(before, after);
 }
 
+/* False if no request is pending. */
+static bool patch_labels(struct registration *r, struct str stored, client_reply_fn *done)
+{
+    struct node *n = r->node;
+    struct arena a CLEANUP_ARENA = {0};
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    struct json *o = node_object(n, &a), *patch = json_new(&a, JSON_OBJECT);
+    json_set_path(&a, patch, "metadata.labels", json_clone(&a, json_path(o, "metadata.labels")));
+    if (json_path(o, "metadata.annotations"))
+        json_set_path(&a, patch, "metadata.annotations", json_clone(&a, json_path(o, "metadata.annotations")));
+    cloud_reconcile(n, &a, stored, patch);
+    configured_reconcile(n, &a, stored, patch);
+    return patch_changes(&a, stored, patch) && node_writer_send(&r->labels, &a, NODE_PATCH, patch, done) == 0;
+}
+
+static void labels_read(void *ctx, const struct client_reply *reply)
+{
+    if (reply->rc == 0)
+        patch_labels(ctx, reply->body, NULL);
+}
+
+static void relabel(void *ctx)
+{
+    struct registration *r = ctx;
+    struct arena a CLEANUP_ARENA = {0};
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    node_writer_send(&r->labels, &a, NODE_GET, NULL, labels_read);
+}
+
+static void create(struct registration *r)
+{
+    struct node *n = r->node;
+    struct arena a CLEANUP_ARENA = {0};
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    struct json *o = node_object(n, &a);
+    cloud_register(n, &a, o);
+    configured_register(n, &a, o);
+    volume_space_annotate(n->volume_space, &a, o);
+    json_set(&a, o, "status", node_status(n, &a, NULL));
+    if (node_writer_send(&r->creation, &a, NODE_CREATE, o, labelled) < 0)
+        status_failed(r);
+}
+
 static void looked_up(void *ctx, const struct client_reply *reply)
 {
     struct registration *r = ctx;
-    struct node *n = r->node;
-    struct arena a CLEANUP_ARENA = {0};
-    int rc;
-    arena_init(&a, LIMIT_REQUEST_ARENA);
-    struct json *o = node_object(n, &a);
-    if (reply->rc == -E_NOT_FOUND && (n->o.leaving || node_is_shutting_down(n))) {
+    if (reply->rc == -E_NOT_FOUND && (r->node->o.leaving || node_is_shutting_down(r->node))) {
         status_later(r, STATUS_MS);
-        return;
-    }
-    if (reply->rc == -E_NOT_FOUND) {
-        cloud_register(n, &a, o);
-        configured_register(n, &a, o);
-        volume_space_annotate(n->volume_space, &a, o);
-        json_set(&a, o, "status", node_status(n, &a, NULL));
-        rc = ask(r, "POST", "/api/v1/nodes", NULL, o, labelled, &r->status_call);
+    } else if (reply->rc == -E_NOT_FOUND) {
+        create(r);
     } else if (reply->rc < 0) {
-        status_failed(r, "looking for the node's object", reply->message);
-        return;
+        status_failed(r);
     } else {
-        struct json *patch = json_new(&a, JSON_OBJECT);
-        json_set_path(&a, patch, "metadata.labels", json_clone(&a, json_path(o, "metadata.labels")));
-        if (json_path(o, "metadata.annotations"))
-            json_set_path(&a, patch, "metadata.annotations", json_clone(&a, json_path(o, "metadata.annotations")));
-        cloud_reconcile(n, &a, reply->body, patch);
-        configured_reconcile(n, &a, reply->body, patch);
         remember_uid(r, reply->body);
-        r->relabel_ms = 0;
-        if (!patch_changes(&a, reply->body, patch)) {
+        if (!patch_labels(r, reply->body, relabelled))
             registered(r);
-            return;
-        }
-        rc = ask(r, "PATCH", client_path(&a, NULL, "v1", NULL, "nodes", n->o.node_name, NULL), merge_patch,
-                 patch, relabelled, &r->status_call);
     }
-    if (rc < 0)
-        status_failed(r, "registering the node", err_text(rc));
 }
 
 static void on_status_timer(void *ctx)
@@ -303,14 +309,10 @@ static void on_status_timer(void *ctx)
     if (r->status_busy)
         return;
     r->status_busy = true;
-    if (r->created && (!r->relabel_ms || loop_now_ms(r->node->loop) < r->relabel_ms)) {
+    if (r->created)
         report(r);
-        return;
-    }
-    const char *path = client_path(&a, NULL, "v1", NULL, "nodes", r->node->o.node_name, NULL);
-    int rc = ask(r, "GET", path, NULL, NULL, looked_up, &r->status_call);
-    if (rc < 0)
-        status_failed(r, "looking for the node's object", err_text(rc));
+    else if (node_writer_send(&r->creation, &a, NODE_GET, NULL, looked_up) < 0)
+        status_failed(r);
 }
 
 /* ---- the lease ---- */
@@ -423,7 +425,15 @@ int registration_new(struct node *n, struct registration **ret_registration)
     if (!r)
         return -E_NOMEM;
     r->node = n;
-    r->status_retry_ms = r->lease_retry_ms = RETRY_FIRST_MS;
+    r->lease_retry_ms = RETRY_FIRST_MS;
+    node_writer_init(&r->creation, &(struct node_writer_options){
+        .client = n->client, .node_name = n->o.node_name, .subject = "registration", .ready = on_status_timer, .ctx = r,
+        .retry_max_ms = FIRST_LONGEST_MS});
+    node_writer_init(&r->labels, &(struct node_writer_options){
+        .client = n->client, .node_name = n->o.node_name, .subject = "labels and annotations", .ready = relabel, .ctx = r,
+        .retry_first_ms = RELABEL_MS, .retry_max_ms = RELABEL_MS});
+    node_writer_init(&r->status, &(struct node_writer_options){
+        .client = n->client, .node_name = n->o.node_name, .subject = "status", .ready = on_status_timer, .ctx = r});
     loop_timer_init(&r->status_timer, on_status_timer, r);
     loop_timer_init(&r->lease_timer, on_lease_timer, r);
     loop_timer_set(n->loop, &r->status_timer, 0);
@@ -437,8 +447,9 @@ void registration_free(struct registration *r)
         return;
     loop_timer_cancel(r->node->loop, &r->status_timer);
     loop_timer_cancel(r->node->loop, &r->lease_timer);
-    if (r->status_call)
-        client_cancel(r->node->client, r->status_call);
+    node_writer_done(&r->creation);
+    node_writer_done(&r->labels);
+    node_writer_done(&r->status);
     if (r->lease_call)
         client_cancel(r->node->client, r->lease_call);
     mem_free(r->uid);
@@ -458,7 +469,7 @@ void registration_refresh(struct registration *r)
 
 bool registration_reported_ready(const struct registration *r)
 {
-    return r->reported_ready && r->reported_hash && !r->status_call;
+    return r->reported_ready && r->reported_hash && !node_writer_is_pending(&r->status);
 }
 
 bool registration_renewed_within(const struct registration *r, int64_t period_ms)

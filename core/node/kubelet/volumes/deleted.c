@@ -272,6 +272,11 @@ void deleted_volumes_sync(struct deleted_volumes *d)
 
 /* ---- life ---- */
 
+static void writer_ready(void *ctx)
+{
+    deleted_volumes_sync(ctx);
+}
+
 static void volume_changed(void *ctx, struct object *old, struct object *new)
 {
     if (new && !new->deleting && (!old || old->deleting))
@@ -289,6 +294,11 @@ int deleted_volumes_new(struct node *n, struct cache *volumes, struct deleted_vo
     list_init(&d->disks);
     list_init(&d->unpublished);
     list_init(&d->publishing);
+    node_writer_init(&d->writer, &(struct node_writer_options){.client = n->client,
+                                                               .node_name = n->o.node_name,
+                                                               .subject = "list of deleted volumes",
+                                                               .ready = writer_ready,
+                                                               .ctx = d});
     const int rc = disk_at(d, str_of(n->o.volumes_dir))
                        ? cache_listen(volumes, &handlers, d, &d->listener)
                        : -E_NOMEM;
@@ -305,8 +315,7 @@ void deleted_volumes_free(struct deleted_volumes *d)
     struct deleted_disk *disk, *next;
     if (!d)
         return;
-    if (d->call)
-        client_cancel(d->node->client, d->call);
+    node_writer_done(&d->writer);
     cache_unlisten(d->listener);
     LIST_EACH_SAFE (disk, next, &d->disks, link)
         disk_free(disk);

@@ -2,10 +2,7 @@
 #include "kube/volume/deleted_volumes.h"
 #include "kube/volume/storage.h"
 #include "lib/base/limits.h"
-#include "lib/base/log.h"
 #include "node/kubelet/volumes/deleted_int.h"
-
-enum { CALL_TIMEOUT_MS = 10 * 1000 };
 
 static void put_disk(const struct deleted_disk *disk, struct arena *a, const struct json *published,
                      struct json *all)
@@ -29,33 +26,25 @@ static void end_requests(struct list *requests)
         deleted_request_end(r, 0, "");
 }
 
-/* A Node that cannot be written holds up no deletion. The next tick tries again. */
+/* A Node that cannot be written holds up no deletion. */
 static void patched(void *ctx, const struct client_reply *r)
 {
     struct deleted_volumes *d = ctx;
-    d->call = NULL;
-    if (r->rc < 0 && r->status && r->rc != -E_NOT_FOUND)
-        log_warn("cannot list the deleted volumes on the Node: %s", r->message);
+    (void)r;
     end_requests(&d->publishing);
     if (!list_empty(&d->unpublished))
         deleted_volumes_publish(d);
 }
 
-static void send_patch(struct deleted_volumes *d, struct arena *a, const struct json *all)
+static void write_list(struct deleted_volumes *d, struct arena *a, const struct json *node,
+                       const struct json *all)
 {
-    const struct node *n = d->node;
-    struct json *patch = json_new(a, JSON_OBJECT);
-    json_set(a, json_object_at(a, json_object_at(a, patch, "metadata"), "annotations"),
-             STORAGE_DELETED_VOLUMES,
-             json_count(all) ? json_new_cstr(a, node_json_text(a, all)) : json_new(a, JSON_NULL));
-    const struct client_request request = {
-        .method = "PATCH",
-        .path = client_path(a, NULL, "v1", NULL, "nodes", n->o.node_name, NULL),
-        .content_type = "application/merge-patch+json",
-        .body = str_of(node_json_text(a, patch)),
-        .timeout_ms = CALL_TIMEOUT_MS};
-    if (a->failed || client_do(n->client, &request, patched, d, &d->call) < 0)
-        log_warn("cannot list the deleted volumes on the Node: the request could not be sent");
+    const struct json *patch = node_annotation_patch(
+        a, STORAGE_DELETED_VOLUMES, str_of(json_count(all) ? node_json_text(a, all) : NULL));
+    if (list_empty(&d->publishing))
+        node_writer_sync(&d->writer, a, node, patch, patched);
+    else
+        node_writer_send(&d->writer, a, NODE_PATCH, patch, patched);
 }
 
 void deleted_volumes_publish(struct deleted_volumes *d)
@@ -64,7 +53,7 @@ void deleted_volumes_publish(struct deleted_volumes *d)
     struct deleted_disk *disk;
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    if (d->call)
+    if (node_writer_is_pending(&d->writer))
         return;
     for (struct deleted_request *r;
          (r = LIST_FIRST(&d->unpublished, struct deleted_request, link));) {
@@ -80,7 +69,7 @@ void deleted_volumes_publish(struct deleted_volumes *d)
     const bool differs =
         !list_empty(&d->publishing) || (published ? !json_equal(published, all) : json_count(all));
     if (node && !node_is_offline(n) && differs)
-        send_patch(d, &a, all);
-    if (!d->call)
+        write_list(d, &a, node, all);
+    if (!node_writer_is_pending(&d->writer))
         end_requests(&d->publishing);
 }

@@ -2,6 +2,7 @@
 #ifndef NODE_VOLUMES_DELETED_INT_H
 #define NODE_VOLUMES_DELETED_INT_H
 
+#include "kube/client/node_writer.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/volumes/deleted.h"
 
@@ -49,7 +50,7 @@ struct deleted_volumes {
     struct cache_listener *listener;
     struct list disks;
     struct list unpublished, publishing; /* requests that wait for the annotation */
-    struct client_call *call;
+    struct node_writer writer;
 };
 
 /* ---- deleted.c ---- */

@@ -1,6 +1,7 @@
 /* See volume_keys.h. */
 #include "node/kubelet/volumes/volume_keys.h"
 
+#include "kube/client/node_writer.h"
 #include "kube/volume/storage.h"
 #include "kube/volume/volume_encryption.h"
 #include "lib/base/backoff.h"
@@ -16,7 +17,6 @@ enum {
     RETRY_MAX_MS = 2 * 60 * 1000, /* each attempt on a locked disk runs PBKDF2 */
     REFRESH_MS = 10 * 60 * 1000,
     MISSED_PAUSE_MS = 5000,
-    CALL_TIMEOUT_MS = 10 * 1000,
 };
 
 struct volume_keys {
@@ -28,7 +28,7 @@ struct volume_keys {
     bool in_use, known; /* the latter: `problems` is */
     int64_t ended_ms;
     char *problems; /* the annotation's value; NULL: there are none */
-    struct client_call *call;
+    struct node_writer writer;
 };
 
 struct volume_walk {
@@ -55,36 +55,20 @@ static struct str directory_of(const struct node *n, const struct json *volume)
 
 /* ---- reports ---- */
 
-static void patched(void *ctx, const struct client_reply *r)
-{
-    ((struct volume_keys *)ctx)->call = NULL;
-    if (r->rc < 0 && r->status && r->rc != -E_NOT_FOUND)
-        log_warn("cannot report the locked volumes on the Node: %s", r->message);
-}
-
 void volume_keys_sync(struct volume_keys *k)
 {
     const struct node *n = k->node;
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    const struct json *node = k->call || !k->known || node_is_offline(n)
-                                  ? NULL
-                                  : object_read(cache_get(n->self, "", n->o.node_name), &a);
-    if (!node || str_is(storage_annotation(node, STORAGE_ENCRYPTION_PROBLEMS),
-                        k->problems ? k->problems : ""))
-        return;
-    struct json *patch = json_new(&a, JSON_OBJECT);
-    json_set(&a, json_object_at(&a, json_object_at(&a, patch, "metadata"), "annotations"),
-             STORAGE_ENCRYPTION_PROBLEMS,
-             k->problems ? json_new_cstr(&a, k->problems) : json_new(&a, JSON_NULL));
-    const struct client_request request = {
-        .method = "PATCH",
-        .path = client_path(&a, NULL, "v1", NULL, "nodes", n->o.node_name, NULL),
-        .content_type = "application/merge-patch+json",
-        .body = str_of(node_json_text(&a, patch)),
-        .timeout_ms = CALL_TIMEOUT_MS};
-    if (a.failed || client_do(n->client, &request, patched, k, &k->call) < 0)
-        log_warn("cannot report the locked volumes on the Node: the request could not be sent");
+    if (k->known && !node_is_offline(n))
+        node_writer_sync(
+            &k->writer, &a, object_read(cache_get(n->self, "", n->o.node_name), &a),
+            node_annotation_patch(&a, STORAGE_ENCRYPTION_PROBLEMS, str_of(k->problems)), NULL);
+}
+
+static void writer_ready(void *ctx)
+{
+    volume_keys_sync(ctx);
 }
 
 static bool warn_claim(void *ctx, struct object *o)
@@ -247,6 +231,11 @@ int volume_keys_new(struct node *n, struct volume_keys **ret_keys)
         return -E_NOMEM;
     k->node = n;
     loop_timer_init(&k->timer, operate, k);
+    node_writer_init(&k->writer, &(struct node_writer_options){.client = n->client,
+                                                               .node_name = n->o.node_name,
+                                                               .subject = "list of locked volumes",
+                                                               .ready = writer_ready,
+                                                               .ctx = k});
     int rc = cache_listen(disks_volumes(n->disks), &volumes, k, &k->volumes_listener);
     if (rc < 0 || (rc = cache_listen(n->self, &self, k, &k->node_listener)) < 0) {
         volume_keys_free(k);
@@ -263,8 +252,7 @@ void volume_keys_free(struct volume_keys *k)
         return;
     if (k->running)
         k->node->o.operations.cancel(k->node->o.operations.self, k);
-    if (k->call)
-        client_cancel(k->node->client, k->call);
+    node_writer_done(&k->writer);
     if (k->volumes_listener)
         cache_unlisten(k->volumes_listener);
     if (k->node_listener)

@@ -1,6 +1,7 @@
 /* See volume_space.h. */
 #include "node/kubelet/volumes/volume_space.h"
 
+#include "kube/client/node_writer.h"
 #include "kube/health/node.h"
 #include "kube/health/pressure.h"
 #include "kube/volume/data_disks.h"
@@ -17,7 +18,7 @@
 #include "node/kubelet/status/register.h"
 #include "node/kubelet/volumes/deleted.h"
 
-enum { MIB = 1 << 20, HOST_SHARE_OF_MARGIN = 4, CALL_TIMEOUT_MS = 10 * 1000, MESSAGE_BYTES = 512 };
+enum { MIB = 1 << 20, HOST_SHARE_OF_MARGIN = 4, MESSAGE_BYTES = 512 };
 enum { SLOW_PAUSE_MS = 30 * 1000, PAUSE_PER_SLOW_MS = 300 };
 /* A published capacity lies up to two steps below the measured one, so that it seldom changes. */
 enum { STEPS_IN_UNGRANTED = 32, MAX_STEP_BYTES = 1 << 30 };
@@ -42,7 +43,7 @@ struct volume_space {
     struct cache *volumes;
     struct cache_listener *volumes_listener, *self_listener;
     struct loop_task task;
-    struct client_call *call;
+    struct node_writer writer;
     struct machine_usage usage;
     bool connected;
     struct disk system;
@@ -152,36 +153,16 @@ void volume_space_annotate(const struct volume_space *s, struct arena *a, struct
                       node_json_text(a, capacities(s, a, own_node(s, a))));
 }
 
-static void patched(void *ctx, const struct client_reply *r)
+static void publish(void *ctx)
 {
     struct volume_space *s = ctx;
-    s->call = NULL;
-    if (r->rc < 0 && r->status && r->rc != -E_NOT_FOUND)
-        log_warn("cannot publish the capacity for volumes on the Node: %s", r->message);
-}
-
-/* What fails is repeated at the next tick. */
-static void publish(struct volume_space *s)
-{
-    const struct node *n = s->node;
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    const struct json *node = s->call || node_is_offline(n) ? NULL : own_node(s, &a);
+    if (node_is_offline(s->node))
+        return;
     struct json *patch = json_new(&a, JSON_OBJECT);
-    if (!node)
-        return;
     volume_space_annotate(s, &a, patch);
-    if (str_eq(storage_annotation(patch, STORAGE_CAPACITY_ANNOTATION),
-               storage_annotation(node, STORAGE_CAPACITY_ANNOTATION)))
-        return;
-    const struct client_request request = {
-        .method = "PATCH",
-        .path = client_path(&a, NULL, "v1", NULL, "nodes", n->o.node_name, NULL),
-        .content_type = "application/merge-patch+json",
-        .body = str_of(node_json_text(&a, patch)),
-        .timeout_ms = CALL_TIMEOUT_MS};
-    if (a.failed || client_do(n->client, &request, patched, s, &s->call) < 0)
-        log_warn("cannot publish the capacity for volumes: the request could not be sent");
+    node_writer_sync(&s->writer, &a, own_node(s, &a), patch, NULL);
 }
 
 /* ---- measuring ---- */
@@ -438,6 +419,11 @@ int volume_space_new(struct node *n, struct cache *volumes, struct volume_space 
     s->volumes = volumes;
     s->system = (struct disk){.owner = s, .space.host = {-1, -1}};
     loop_task_init(&s->task, measure_all, s);
+    node_writer_init(&s->writer, &(struct node_writer_options){.client = n->client,
+                                                               .node_name = n->o.node_name,
+                                                               .subject = "capacity for volumes",
+                                                               .ready = publish,
+                                                               .ctx = s});
     int rc = cache_listen(volumes, &of_volumes, s, &s->volumes_listener);
     if (rc == 0)
         rc = cache_listen(n->self, &of_node, s, &s->self_listener);
@@ -459,8 +445,7 @@ void volume_space_free(struct volume_space *s)
 {
     if (!s)
         return;
-    if (s->call)
-        client_cancel(s->node->client, s->call);
+    node_writer_done(&s->writer);
     cache_unlisten(s->volumes_listener);
     cache_unlisten(s->self_listener);
     loop_task_cancel(&s->task);
