@@ -1,6 +1,8 @@
 /* Node Leases, which are renewed every 10 seconds and last for 50, and the store's leader. */
 #include <signal.h>
 
+#include "kube/machine_api/node_certificates.h"
+#include "kube/volume/volume_capacity.h"
 #include "lib/codec/condition.h"
 #include "tests/sim/scenarios/observe.h"
 
@@ -130,6 +132,49 @@ static void outdated_after_power_cut(void)
     EXPECT(matches(health_output(""), "Problem: node4 is not Ready"));
 }
 
+#define ADMISSION "/apis/admissionregistration.k8s.io/v1"
+
+static const char *annotations_of(const struct machine *m)
+{
+    return field(machine_node_path(m), "metadata.annotations");
+}
+
+/* A policy refuses one part's annotation. An idle node then writes only its heartbeat. */
+static void write_refused(void)
+{
+    const char *path = machine_node_path(NODE1);
+    const char *binding = ADMISSION "/validatingadmissionpolicybindings/it";
+    EXPECT(owner_apply(
+        ADMISSION "/validatingadmissionpolicies/it",
+        "apiVersion: admissionregistration.k8s.io/v1\nkind: ValidatingAdmissionPolicy\n"
+        "metadata: {name: it}\nspec: {matchConstraints: {resourceRules: [{apiGroups: [\"\"],\n"
+        "  apiVersions: [v1], operations: [UPDATE], resources: [nodes]}]}, validations: [{\n"
+        "  expression: \"!('" NODE_TRUST "' in object.metadata.annotations)\",\n"
+        "  message: not today, reason: Forbidden}]}"));
+    EXPECT(owner_apply(binding, "apiVersion: admissionregistration.k8s.io/v1\n"
+                                "kind: ValidatingAdmissionPolicyBinding\nmetadata: {name: it}\n"
+                                "spec: {policyName: it, validationActions: [Deny]}"));
+    task_sleep(2 * SECOND);
+    EXPECT(owner_patch(path, "{\"metadata\":{\"annotations\":{\"" NODE_TRUST "\":null,"
+                             "\"" STORAGE_CAPACITY_ANNOTATION "\":null}}}"));
+    WITHIN(40, matches(annotations_of(NODE1), STORAGE_CAPACITY_ANNOTATION));
+    expect_alive(NODE1, NODE1, 11);
+    EXPECT(lacks(annotations_of(NODE1), "\"" NODE_TRUST "\""));
+    EXPECT(equals_number(log_count(NODE1, "cannot write the Node's certificate annotations"), 1));
+    EXPECT(owner_delete(binding));
+    WITHIN(10, matches(annotations_of(NODE1), "\"" NODE_TRUST "\""));
+
+    int changes = 0;
+    const char *version = field(path, "metadata.resourceVersion");
+    for (int i = 0; i < 120; i++) {
+        task_sleep(5 * SECOND);
+        const char *before = version;
+        version = field(path, "metadata.resourceVersion");
+        changes += !cstr_eq(version, before);
+    }
+    EXPECT(unless(changes <= 2, "the Node changed %d times in ten minutes", changes));
+}
+
 const struct scenario lease_scenarios[] = {
     {"lease/not-ready", FOUR_NODES, not_ready},
     {"lease/api-server-dies", FOUR_NODES, api_server_dies},
@@ -137,5 +182,6 @@ const struct scenario lease_scenarios[] = {
     {"lease/leader-dies", FOUR_NODES, leader_dies},
     {"lease/leader-stalls", FOUR_NODES, leader_stalls},
     {"lease/outdated-after-power-cut", FOUR_NODES, outdated_after_power_cut},
+    {"lease/node-write-refused", ONE_NODE, write_refused},
     {0},
 };
