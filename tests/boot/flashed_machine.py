@@ -6,11 +6,11 @@ import os
 import re
 import shutil
 import subprocess
-import time
 import urllib.request
 from pathlib import Path
 
 import cluster
+import stolen_disk
 from control import expect
 from pods import INSPECTOR, Object, pod, until
 
@@ -18,7 +18,7 @@ SCREEN_ONLY = ("mini-pc", "thin-client")
 WRITABLE = ("/var/lib/app", "/var/log/app", "/mnt/media", "/opt/app", "/srv/app", "/data/app", "/home/app",
             "/media/app", "/etc/app", "/usr/local/app", "/usr/libexec/app")
 READ_ONLY = ("/new", "/usr/new", "/lib/new", "/etc/machine-id", "/etc/os-release")
-IMAGE = "busybox:latest"
+IMAGE = "web:v1"
 SERVE = "[ -e /v/index.html ] || { cat /proc/sys/kernel/random/uuid >/v/index.html; sync; }; exec httpd -f -p 8080 -h /v"
 
 
@@ -32,14 +32,16 @@ def readme_commands() -> list[str]:
 
 
 def workload(node: str) -> list[Object]:
-    labels = {"app": "web"}
-    template = pod("web", SERVE, {"persistentVolumeClaim": {"claimName": "web"}}, {"image": IMAGE}, nodeName=None)
-    paths = pod("paths", nodeName=node, container={"volumeMounts": [
+    labels = {"app": "page"}
+    template = pod("page", SERVE, {"persistentVolumeClaim": {"claimName": "page"}}, {"image": IMAGE}, nodeName=None)
+    paths = pod("paths", nodeName=node, container={"image": IMAGE, "volumeMounts": [
         {"name": f"v{i}", "mountPath": f"/v{path}"} for i, path in enumerate(WRITABLE)]})
     paths["spec"]["volumes"] = [{"name": f"v{i}", "hostPath": {"path": path, "type": "DirectoryOrCreate"}}
                                 for i, path in enumerate(WRITABLE)]
-    return [paths, pod("inspector", nodeName=node, **INSPECTOR), *(
-        {"apiVersion": version, "kind": kind, "metadata": {"name": "web"}, "spec": spec} for version, kind, spec in (
+    inspector = pod("inspector", nodeName=node, **INSPECTOR)
+    inspector["spec"]["containers"][0]["image"] = IMAGE
+    return [paths, inspector, *(
+        {"apiVersion": version, "kind": kind, "metadata": {"name": "page"}, "spec": spec} for version, kind, spec in (
             ("v1", "PersistentVolumeClaim", {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Mi"}}}),
             ("apps/v1", "Deployment", {"selector": {"matchLabels": labels},
                                        "template": {"metadata": {"labels": labels}, "spec": template["spec"]}}),
@@ -47,39 +49,46 @@ def workload(node: str) -> list[Object]:
                                "ports": [{"port": 80, "targetPort": 8080, "nodePort": 30080}]})))]
 
 
-class FlashedMachine:
-    def __init__(self, profile: str, dhcp_name: str = "") -> None:
+class FlashedMachine(cluster.Cluster):
+    def __init__(self, profile: str, dhcp_name: str = "", tpm: bool = False) -> None:
+        super().__init__(os.path.join(cluster.BUILD, f"test-flashed-{profile}"))
+        self.options = ["--hardware", profile, "--power-loss", *["--tpm"] * tpm]
         self.profile, self.dhcp_name = profile, dhcp_name
-        self.c = cluster.Cluster(os.path.join(cluster.BUILD, f"test-flashed-{profile}"))
-        self.c.port = 6443  # as in the README; the test has a network namespace of its own
-        self.home = Path(self.c.dir + "-home").absolute()
+        self.port = 6443  # as in the README; the test has a network namespace of its own
+        self.home = Path(self.dir + "-home").absolute()
         self.name = self.machine_id = self.page = ""
 
     def node(self) -> Object:
-        nodes = self.c.api().list("nodes")
+        nodes = self.api().list("nodes")
         expect(len(nodes) == 1, f"{len(nodes)} nodes")
         return dict(nodes[0])
 
     def sh(self, name: str, script: str) -> str:
-        return str(cluster.retry(lambda: self.c.shell(script, name)))
+        return str(cluster.retry(lambda: self.shell(script, name)))
 
     def fetch(self) -> str:
         def once() -> str:
-            with urllib.request.urlopen(f"http://127.0.0.1:{self.c.node_port(30080)}/", timeout=5) as response:
+            with urllib.request.urlopen(f"http://{self.reach(30080)}/", timeout=5) as response:
                 return str(response.read().decode())
         return str(cluster.retry(once, 300, pause=1))
 
-    def flash_and_boot(self) -> None:
-        shutil.rmtree(self.home, ignore_errors=True)
+    def up(self) -> None:
+        self.down()  # what an interrupted run has left
         self.home.mkdir()
         (self.home / "build").symlink_to(os.path.abspath(cluster.BUILD))
         for command in readme_commands():
             subprocess.run(re.sub(r"\S+:6443", "127.0.0.1:6443", command).replace("/dev/sdX", "disk"), shell=True, check=True,
                            cwd=self.home, capture_output=True)
         os.truncate(self.home / "disk", 2 << 30)
-        self.c.tool("up", "--hardware", self.profile, "--power-loss", "--timeout", "600", "--disk", str(self.home / "disk"),
-                    "--kubeconfig", str(self.home / "admin.kubeconfig"), timeout=700,
-                    env={"APPEND": "", "USER_NET": f"hostname={self.dhcp_name}" if self.dhcp_name else ""})
+        if "--tpm" in self.options:
+            tpm = stolen_disk.Tpm(os.path.join(self.dir, "node1", "tpm"))  # where qemu/cluster has its state
+            try:
+                tpm.keep_only_sha256()
+            finally:
+                tpm.stop()
+        self.tool("up", *self.options, "--timeout", "600", "--disk", str(self.home / "disk"),
+                  "--kubeconfig", str(self.home / "admin.kubeconfig"), timeout=700,
+                  env={"APPEND": "", "USER_NET": f"hostname={self.dhcp_name}" if self.dhcp_name else ""})
         node = self.node()
         self.name, self.machine_id = node["metadata"]["name"], node["status"]["nodeInfo"]["machineID"]
         expect(re.fullmatch(self.dhcp_name or "keelson-[0-9a-f]{8}", self.name), f"its name is {self.name}")
@@ -87,21 +96,21 @@ class FlashedMachine:
             expect(node["status"]["nodeInfo"]["systemUUID"].startswith("6b65656c-736f-4e00-8000-"), node["status"]["nodeInfo"])
 
     def serve(self) -> None:
-        self.c.load_images("busybox")
+        self.load_images("web-v1")
         for item in workload(self.name):
-            self.c.api().create(item)
+            self.api().create(item)
         self.page = self.fetch()
         expect(len(self.page) == 37, self.page)
 
     def text_rows(self) -> int:
         """Rows of 16 pixels that have something in the first columns of the monitor."""
-        self.c.tool("screendump", "node1", str(self.home / "screen.ppm"))
+        self.tool("screendump", "node1", str(self.home / "screen.ppm"))
         _, size, _, pixels = (self.home / "screen.ppm").read_bytes().split(b"\n", 3)
         width, height = map(int, size.split())
         return len({y // 16 for y in range(height) if any(pixels[y * width * 3:y * width * 3 + 240])})
 
     def screen(self) -> None:
-        until(self.c.console, lambda log: re.search(rf"Keelson \S+  {self.name}\s+addresses +10\.0\.2\.15", log))
+        until(self.console, lambda log: re.search(rf"Keelson \S+  {self.name}\s+addresses +10\.0\.2\.15", log))
         if self.profile == "virtio":
             return
         until(self.text_rows, lambda rows: rows >= 12)
@@ -131,8 +140,8 @@ class FlashedMachine:
         expect(" /state/host" not in mounts, f"mounts propagate back into the state partition: {mounts}")
 
     def power_cut(self) -> None:
-        self.c.kill()
-        self.c.tool("start", "node1", "--timeout", "600", timeout=700, env={"USER_NET": "hostname=renamed,dnssearch=lan.test"})
+        self.kill()
+        self.tool("start", "node1", "--timeout", "600", timeout=700, env={"USER_NET": "hostname=renamed,dnssearch=lan.test"})
         expect(self.fetch() == self.page, "the volume has lost its data")
         kept = self.sh("paths", f"for d in {' '.join(WRITABLE)}; do cat /v$d/kept; done; true")
         expect(tuple(kept.split()) == WRITABLE, f"the host paths hold {kept!r}")
@@ -140,24 +149,13 @@ class FlashedMachine:
         expect((node["metadata"]["name"], node["status"]["nodeInfo"]["machineID"]) == (self.name, self.machine_id), node)
         self.host_files("lan.test")
 
-    def run(self) -> bool:
-        """Prints a line for each step and stops at the first that fails."""
-        steps = (("the README's steps give a Ready node with a name of its own", self.flash_and_boot),
-                 ("a Deployment is served through a Service", self.serve),
-                 ("the status is on the console and the monitor, and returns when it is wiped", self.screen),
-                 ("host files exist, host paths take writes, and nothing else does", self.host_paths),
-                 ("volume, host paths, name and machine ID survive a power cut", self.power_cut))
-        try:
-            for name, step in steps:
-                began = time.time()
-                try:
-                    step()
-                except Exception as e:
-                    print(f"not ok {self.profile}: {name}: {e!r:.2500}", flush=True)
-                    self.c.print_logs()
-                    return False
-                print(f"ok {self.profile}: {name}\n# {time.time() - began:.1f} s", flush=True)
-            return True
-        finally:
-            self.c.down()
-            shutil.rmtree(self.home, ignore_errors=True)
+    def down(self) -> None:
+        super().down()
+        shutil.rmtree(self.home, ignore_errors=True)
+
+
+BOOT = "the README's steps give a Ready node with a name of its own", FlashedMachine.up
+RUNNING = [("a Deployment is served through a Service", FlashedMachine.serve),
+           ("the status is on the console and the monitor, and returns when it is wiped", FlashedMachine.screen),
+           ("host files exist, host paths take writes, and nothing else does", FlashedMachine.host_paths)]
+POWER_CUT = "volume, host paths, name and machine ID survive a power cut", FlashedMachine.power_cut

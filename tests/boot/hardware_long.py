@@ -8,10 +8,11 @@ import sys
 from pathlib import Path
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+import beds  # noqa: E402
 import cluster  # noqa: E402
-from flashed_machine import FlashedMachine  # noqa: E402
+from flashed_machine import BOOT, POWER_CUT, RUNNING, FlashedMachine  # noqa: E402
 
 PROFILES = re.findall(r"PROFILES='(.*)'", Path(cluster.TOP, "qemu", "hardware.sh").read_text())[0].split()
 
-results = [FlashedMachine(profile).run() for profile in sys.argv[1:] or PROFILES]
-sys.exit(0 if all(results) else 1)
+sys.exit(max(beds.run(FlashedMachine(profile), [(f"{profile}: {name}", step) for name, step in (BOOT, *RUNNING, POWER_CUT)],
+                      keep_going=False) for profile in sys.argv[1:] or PROFILES))

@@ -136,11 +136,11 @@ class Machine(Pc):
                                                                     "resources": {"requests": {"storage": "8Mi"}}}) for name in CLASSES),
                        writer)
 
-    def in_pod(self, script: str) -> str:
+    def in_writer(self, script: str) -> str:
         return retry(lambda: pod_exec.run(self.api(), "writer", "sh", "-c", script), 300, pause=2)
 
     def pod_has_its_data(self) -> None:
-        same(self.in_pod("cat " + " ".join(f"/{name}/note" for name in PLACES)).split(), list(PLACES))
+        same(self.in_writer("cat " + " ".join(f"/{name}/note" for name in PLACES)).split(), list(PLACES))
 
 
 def a_node_has_volumes_on_two_disks(m: Machine) -> None:
@@ -151,7 +151,7 @@ def a_node_has_volumes_on_two_disks(m: Machine) -> None:
     m.load_images("busybox")
     m.data_disk()
     m.apply_workload()
-    m.in_pod(f"for v in {' '.join(PLACES)}; do echo $v >/$v/note; seq 9000 >/$v/photo; done")
+    m.in_writer(f"for v in {' '.join(PLACES)}; do echo $v >/$v/note; seq 9000 >/$v/photo; done")
     m.stop()
 
 

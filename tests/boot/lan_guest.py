@@ -23,7 +23,7 @@ from beds import FIRST
 from control import expect
 from lan import sh
 from pc import Pc
-from pods import INSPECTOR, inside, pod, until
+from pods import INSPECTOR, pod, until
 from steps import attempt
 
 BUILD = os.path.abspath(cluster.BUILD)
@@ -151,7 +151,7 @@ class LanGuest(Pc):
         cluster.retry(lambda: self.api().apply(pod("inspector", nodeName=self.name, **INSPECTOR)))
 
     def inside(self, script: str) -> str:
-        return str(cluster.retry(lambda: inside(self.api(), "inspector", script), 300, 1))
+        return str(cluster.retry(lambda: self.in_pod("inspector", script), 300, 1))
 
     def shows(self, script: str, *patterns: str) -> None:
         until(lambda: self.inside(script), lambda text: all(re.search(pattern, text) for pattern in patterns), 180, pause=2)

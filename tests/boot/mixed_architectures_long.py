@@ -158,7 +158,7 @@ class Mixed:
     def app(self) -> None:
         kubeconfig = self.shell.env["KUBECONFIG"]
         first_app.load_image(kubeconfig, WORK / "app.tar")
-        first_app.check("docs/install/arm64.md", kubeconfig, f"127.0.0.1:{self.cluster.node_port(80)}", "node2", load=False)
+        first_app.check("docs/install/arm64.md", kubeconfig, self.cluster.reach(80), "node2", load=False)
 
     def power(self) -> None:
         self.cluster.stop("node2")

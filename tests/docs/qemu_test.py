@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
 # timeout: 3600
-"""The guides' commands that need QEMU or the disk image, as written. They build on the README's tour."""
+"""The guides' commands that need QEMU or the disk image, as written. They need the image of the README's tour,
+which tour_test.py follows."""
 
 import sys
 
 import pages
-from tour_test import QEMU, run, the_tour_works_without_a_registry
+from tour_test import QEMU, run
 
 sys.path.insert(0, str(pages.TOP / "tests" / "lib"))
 import emulation  # noqa: E402
@@ -25,6 +26,7 @@ def it_runs_a_first_app(shell: pages.Shell) -> None:
 
 
 def an_app_is_served_over_https(shell: pages.Shell) -> None:
+    shell.script("image/demo web build/web.tar; keelson image load build/web.tar")
     shell.run(HTTPS, "1. Deploy the app")
     shell.run(HTTPS, "2. Create a certificate and an Ingress")
     output = shell.run(HTTPS, "3. Send a request", 1) + shell.run(HTTPS, "3. Send a request", 2)
@@ -55,6 +57,6 @@ def every_block_was_run(shell: pages.Shell) -> None:
 
 
 if __name__ == "__main__":
-    sys.exit(run([a_node_starts, it_runs_a_first_app, the_tour_works_without_a_registry, an_app_is_served_over_https,
+    sys.exit(run([a_node_starts, it_runs_a_first_app, an_app_is_served_over_https,
                   the_log_is_read_and_a_debug_pod_sees_the_disk, a_plain_backup_is_restored,
                   an_image_is_prepared_for_flashing, every_block_was_run]))

@@ -51,6 +51,7 @@ def run(functions: list[Callable[[pages.Shell], None]]) -> int:
         terminal = pages.Shell(directory, seconds=1200)  # longer than qemu/cluster waits
         incidents.watch(f"{terminal.dir}/build/cluster/*/console.log")
         terminal.env.update(ACCEL="tcg", SMP="1", TCG_CPU=emulation.CHEAP_CPU)  # whatever the user has set: these avoid QEMU's bugs
+        terminal.env["GLIBC_TUNABLES"] = "glibc.malloc.hugetlb=1"  # as the runner does for tests/boot
         try:
             return int(steps.run(functions, terminal))
         finally:

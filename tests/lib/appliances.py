@@ -78,5 +78,6 @@ class Appliances(hosts.Hosts):
         self.host(name).process.wait(seconds)
 
     def kill(self, name: str = FIRST) -> None:
+        self.close_shells()
         self.host(name).process.kill()
         self.host(name).process.wait()

@@ -13,10 +13,12 @@ import functools
 import os
 import subprocess
 import tempfile
+import threading
 import time
 from pathlib import Path
 from typing import Any, Iterable, TypeVar
 
+import pod_exec
 from api_client import Api
 from emulation import BUILD, TOP
 from steps import attempt
@@ -71,6 +73,10 @@ class Bed(abc.ABC):
     @abc.abstractmethod
     def log_path(self, node: str = FIRST) -> str | Path:
         """The file with a node's standard error, or with a guest's serial console."""
+
+    def reach(self, port: int, node: str = FIRST) -> str:
+        """HOST:PORT at which the test reaches a TCP port of a node. Raises LookupError if the bed has no way there."""
+        raise LookupError(f"the test cannot reach port {port} of {node}")
 
     def api_address(self, node: str = FIRST) -> str:
         """HOST:PORT of a node's API, if its kubeconfig has another."""
@@ -127,6 +133,21 @@ class Bed(abc.ABC):
     def k(self, *words: str, **options: Any) -> str:
         """kubectl at the first node."""
         return self.kubectl(FIRST, *words, **options)
+
+    @functools.cached_property
+    def _shells(self) -> dict[tuple[Api, str, int], pod_exec.Shell]:
+        return {}
+
+    def in_pod(self, pod: str, script: str, node: str = FIRST) -> str:
+        """The output of a shell script, through the API at a node. Much cheaper than pods.inside for a pod that gets
+        many, but a shell stays in its container. Raises RuntimeError if the script fails."""
+        api = self.api(node)
+        return self._shells.setdefault((api, pod, threading.get_ident()), pod_exec.Shell(api, pod)).run(script)
+
+    def close_shells(self) -> None:
+        """Call it when a node or a role that carries the streams of in_pod() is killed."""
+        while self._shells:
+            self._shells.popitem()[1].close()
 
     def console(self, node: str = FIRST) -> str:
         """All of the node's log."""

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import socket
 import subprocess
 
@@ -69,7 +70,7 @@ class Cluster(Bed):
         self.memory = memory
         self.disk = disk
         self.registry_process = None
-        self.registry_port = None
+        self.registry_port = free_port()
         self.config = ""  # more text for keelson.yaml
         incidents.watch(os.path.join(directory, "*", "console.log"))
 
@@ -79,7 +80,6 @@ class Cluster(Bed):
         return f"{HOST}:{self.registry_port}"
 
     def start_registry(self):
-        self.registry_port = free_port()
         self.registry_log = open(self.dir + "-registry.log", "w")
         self.registry_process = subprocess.Popen(
             [os.path.join(IMAGES, "registry"), self.dir + "-registry", str(self.registry_port)],
@@ -128,6 +128,7 @@ class Cluster(Bed):
                 self.registry_log.close()
 
     def kill(self, node=FIRST):
+        self.close_shells()
         self.tool("kill", node)
 
     def start(self, node=FIRST, wait=True, seconds=300):
@@ -194,20 +195,14 @@ class Cluster(Bed):
     def log_path(self, node=FIRST):
         return os.path.join(self.dir, node, "console.log")
 
-    def env(self):
-        with open(os.path.join(self.dir, "env")) as f:
-            return dict(line.strip().split("=", 1) for line in f if "=" in line)
-
     def api_port(self, node):
         with open(os.path.join(self.dir, node, "ports")) as f:
             return int(f.readline().split("=")[1])
 
-    def node_port(self, guest):
-        for pair in self.env()["NODE_PORTS"].strip("'\"").split():
-            host, port = pair.split(":")
-            if port == str(guest):
-                return int(host)
-        raise RuntimeError(f"no forwarded port for {guest}")
+    def reach(self, port, node=FIRST):
+        with open(os.path.join(self.dir, node, "ports")) as f:
+            forwarded = re.search(rf"(\d+):{port}\b", f.read())
+        return f"127.0.0.1:{forwarded[1]}" if forwarded else super().reach(port, node)
 
     def kubeconfig(self, node=FIRST) -> str:
         """For the API at that node: a leader change does not break its connections."""
@@ -237,6 +232,8 @@ spec:
                             Content_Type="application/apply-patch+yaml")
 
     def shell(self, script, pod="inspector", node="node1"):
+        if pod == "inspector":
+            return self.in_pod(pod, script, node)
         return pod_exec.run(self.api(node), pod, "sh", "-c", script)
 
     def inspect(self, image, node="node1"):

@@ -56,7 +56,7 @@ class Guest(cluster.Cluster):
 
     def host(self, script: str) -> str:
         """As root among the node's processes and links; its files are below /host."""
-        return self.inside("inspector", script)
+        return self.in_pod("inspector", script)
 
     def delete(self, *names: str) -> None:
         """Returns when the node has cleared them away."""

@@ -92,6 +92,9 @@ class HostNode(control.Control):
             self.api.wait_condition("node", name)
             retry(lambda: self.api.text(f"/api/v1/nodes/{name}/proxy/healthz"))  # after a restart, the condition is the old one
 
+    def reach(self, port, node=FIRST):
+        return f"{LINK}:{port}"
+
     def restart_as_shipped(self):
         """For steps that measure memory, which the sanitizers inflate. Pods keep running."""
         self.stop()

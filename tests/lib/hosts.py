@@ -291,6 +291,7 @@ class Hosts(Bed):
         h = self.host(name)
         if not h.running:
             raise RuntimeError(f"{name} is not running")
+        self.close_shells()
         self.cgroups.kill(name)
         h.process.wait(DEADLINE)
         if h.paused:
@@ -403,6 +404,9 @@ class Hosts(Bed):
         """Its administrator's; a worker has none of its own and a control plane's is taken."""
         paths = [os.path.join(self.host(n).data, "admin.kubeconfig") for n in (name, *self.controls)]
         return next((p for p in paths if os.path.exists(p)), paths[0])
+
+    def reach(self, port, name=FIRST):
+        return f"{self.host(name).address}:{port}"
 
     def api_address(self, name=FIRST):
         return self.host(name).api

@@ -162,6 +162,7 @@ class Pc(Bed):
         self.process.wait(180)
 
     def kill(self, node: str = FIRST) -> None:
+        self.close_shells()
         if self.process:
             self.process.kill()
             self.process.wait()

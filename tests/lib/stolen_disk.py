@@ -4,6 +4,8 @@ import base64
 import json
 import os
 import re
+import socket
+import struct
 import subprocess
 from pathlib import Path
 from typing import Callable, Iterable, Iterator
@@ -14,6 +16,9 @@ from waiting import retry
 PEM_KEY = re.compile(rb"PRIVATE KEY-----(?:\\n|\s)+[A-Za-z0-9+/]{40}")
 # An ECPrivateKey (RFC 5915) of P-256, by itself or within PKCS #8.
 DER_KEY = re.compile(rb"\x02\x01\x01\x04\x20(.{32})[\xa0\xa1]", re.S)
+# TPM 2.0 Library, part 2
+SHA1, SHA256, SHA384, SHA512 = 0x4, 0xb, 0xc, 0xd
+NO_SESSIONS, SESSIONS, PCR_ALLOCATE, SHUTDOWN, RS_PW, RH_PLATFORM = 0x8001, 0x8002, 0x12b, 0x145, 0x40000009, 0x4000000c
 REMOVE_BOOT_SECRETS = {"apiVersion": "machine.keelson.dev/v1alpha1", "kind": "NodeConfiguration", "metadata": {"name": "boot-secrets"},
                        "spec": {"config": {"boot_partition": {"remove_secrets": True}}}}
 
@@ -90,7 +95,7 @@ class Tpm:
     def __init__(self, directory: str) -> None:
         self.state = Path(directory)
         self.socket = str(self.state / "socket")
-        self.state.mkdir()
+        self.state.mkdir(parents=True)
         self.start()
 
     def start(self) -> None:
@@ -103,6 +108,18 @@ class Tpm:
     def stop(self) -> None:
         self.process.kill()
         self.process.wait()
+
+    def keep_only_sha256(self) -> None:
+        """From its next start, as most PCs have it. Firmware hashes the kernel image for each active PCR bank, and swtpm has four."""
+        banks = b"".join(struct.pack(">HB3s", hash, 3, b"\xff" * 3 if hash == SHA256 else b"") for hash in (SHA1, SHA256, SHA384, SHA512))
+        empty_password = struct.pack(">IIHBH", 9, RS_PW, 0, 0, 0)
+        for tag, code, parameters in ((SESSIONS, PCR_ALLOCATE, struct.pack(">I", RH_PLATFORM) + empty_password + struct.pack(">I", 4) + banks),
+                                      (NO_SESSIONS, SHUTDOWN, bytes(2))):
+            with socket.socket(socket.AF_UNIX) as s:
+                retry(lambda: s.connect(self.socket))
+                s.sendall(struct.pack(">HII", tag, 10 + len(parameters), code) + parameters)
+                response = s.recv(4096)
+            expect(response[6:10] == bytes(4), f"the TPM rejects command {code:#x}: {response.hex()}")
 
     def clear(self) -> None:
         self.stop()

@@ -15,7 +15,7 @@ from typing import Callable
 import hosts
 import peers
 import steps
-from testbed import Testbed, merge, pod
+from testbed import PODS, Testbed, merge, pod
 
 MODULES = [
     "links",
@@ -36,7 +36,6 @@ MODULES = [
     "leased",  # and node3 no IPv6 address
     "balancers",  # last: it kills a node
 ]
-PODS = {"a": "node1", "b": "node2", "c": "node3"}
 
 
 def start(h: Testbed, programs: set[str]) -> None:

@@ -5,7 +5,7 @@ import socket
 import hosts
 import incidents
 from appliances import Appliances
-from testbed import FAR_MTU, Testbed, ipv6_of, merge, pod, process_of, router_of
+from testbed import FAR_MTU, PODS, Testbed, ipv6_of, merge, pod, process_of, router_of
 
 # Not by kubectl exec: the role to be killed may carry that very call.
 KILLER = "exec nc -ll -p 9 -e sh -c 'read pid; kill -9 $pid'"
@@ -35,9 +35,14 @@ class Guests(Appliances, Testbed):
     def on(self, node: str, script: str) -> str:
         return self.shell(node, script)
 
+    def shell(self, name: str, script: str) -> str:
+        lasting = name in self.nodes or name in PODS
+        return self.in_pod(name, script).strip() if lasting else super().shell(name, script)
+
     def kill_role(self, node: str, role: str) -> None:
         pid = process_of(role, self.on(node, "ps -o pid,ppid,args"))
         incidents.expect_kill(role)
         with socket.create_connection((self.host(node).address, 9), 30) as s:
             s.sendall(f"{pid}\n".encode())
             s.recv(1)
+        self.close_shells()

@@ -16,7 +16,7 @@ from pods import annotate, events
 from testbed import BIG_BYTES, FAR_MTU, Testbed, becomes, get, lan, pod, restart_roles, service
 from waiting import DEADLINE
 
-PROGRAMS = ["socat", "wg"]
+PROGRAMS = ["wg"]  # each megabyte costs three guests a second
 NOTE = "machine.keelson.dev/"
 # Its link, the bytes that it adds, and its packets as the router knows them.
 KINDS = {"vxlan": ("keelson-vxlan", 50, "udp dport 4789"), "ipip": ("keelson-ipip", 20, "meta l4proto { 4, 41 }"),
@@ -58,8 +58,8 @@ def nothing_is_restored(h: Testbed) -> None:
 
 def start_echo(h: Testbed) -> None:
     h.apply(service("echo", "pass", type="NodePort", ports=[{"port": 8080, "nodePort": 30074}]))
-    h.run(pod("echo", "node3", "exec socat TCP6-LISTEN:8080,fork PIPE"))
-    h.run(pod("pass", "node2", f"exec socat TCP-LISTEN:8080,fork 'TCP6:[{h.ips['echo6']}]:8080'"))
+    h.run(pod("echo", "node3", "exec nc -ll -p 8080 -e cat"))
+    h.run(pod("pass", "node2", f"exec nc -ll -p 8080 -e busybox nc {h.ips['echo6']} 8080"))
 
 
 class Conversation(threading.Thread):
@@ -68,6 +68,7 @@ class Conversation(threading.Thread):
     def __init__(self, h: Testbed) -> None:
         super().__init__(daemon=True)
         self.over, self.silence, self.failure = threading.Event(), 0.0, ""
+        self.pause = 0.2 if h.appliance else 0.05  # each round trip wakes three emulated guests
         becomes(lambda: self.connect(h), True)
 
     def connect(self, h: Testbed) -> bool:
@@ -81,7 +82,7 @@ class Conversation(threading.Thread):
     def run(self) -> None:
         self.socket.settimeout(60)
         try:
-            while not self.over.wait(0.05):
+            while not self.over.wait(self.pause):
                 began = time.monotonic()
                 expect(self.answers(), "closed")
                 self.silence = max(self.silence, time.monotonic() - began)

@@ -20,6 +20,7 @@ FAR = "10.93.0"
 FAR_MTU = 1400
 BIG_BYTES = 300000
 IMAGE = "peers:latest"
+PODS = {"a": "node1", "b": "node2", "c": "node3"}
 LONG_CONNECT = ("--connect-timeout", "20")  # for a call of from_outside that is not polled
 # Answers /cgi-bin/who with its own name and the client's address, /big with many packets.
 SERVER = f"""mkdir -p /tmp/cgi-bin; cd /tmp; head -c {BIG_BYTES} /dev/zero >big

@@ -1,12 +1,14 @@
 """Containers, clients and registries that take all they can get. tests/boot/faults_test.py has the container beyond
 its memory and the flood of logs."""
+import contextlib
 import functools
 import gzip
 import json
 import subprocess
 import tarfile
 import threading
-from typing import Any
+from pathlib import Path
+from typing import Any, Iterator
 
 import mischief
 import registries
@@ -113,6 +115,20 @@ def descriptors(g: Guest) -> None:
         expect("S" in said and said[-1] == "lives", f"{role}: {said}")
 
 
+@contextlib.contextmanager
+def small_tcp_buffers() -> Iterator[None]:
+    """In the test's network namespace. With the defaults, the guest sends 10 MB before a client stops it."""
+    before = {path: path.read_text() for path in Path("/proc/sys/net/ipv4").glob("tcp_[rw]mem")}
+    try:
+        for path in before:
+            path.write_text("4096 131072 131072")
+        yield
+    finally:
+        for path, text in before.items():
+            path.write_text(text)
+
+
+@small_tcp_buffers()
 def deaf_clients(g: Guest) -> None:
     """CVE-2022-31030, CVE-2025-64329."""
     g.apply(g.pod("talker", "read go; yes $(seq 200)", container={"stdin": True}))

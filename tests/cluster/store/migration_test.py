@@ -89,4 +89,4 @@ if __name__ == "__main__":
             both_clusters_start, notifiers_are_refused, volume_backups_are_refused, spread_keys_are_not_merged,
             backups_have_no_holders, routes_have_no_unicode_classes, the_ca_is_not_rotated)])
     finally:
-        new.discard()
+        new.down()
