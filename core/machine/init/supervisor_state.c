@@ -36,11 +36,12 @@ static uint32_t find_format(const struct supervisor *s, bool on_trial)
     }
     if (on_trial || has(s, "keys/ca.crt") || has(s, "store/hard") || has(s, "pods"))
         return 1;
-    STR_MUST_FORMAT(path, sizeof path, STORED_FORMAT_FILE, s->start.data_dir,
-                    RELEASE_FORMAT_WRITES);
-    if (file_open_append(FILE_HERE, path, 0644, &fd, NULL) < 0)
-        return 1;
-    close(fd);
+    for (uint32_t format = STORED_FORMAT_FILE_OLDEST; format <= RELEASE_FORMAT_WRITES; format++) {
+        STR_MUST_FORMAT(path, sizeof path, STORED_FORMAT_FILE, s->start.data_dir, format);
+        if (file_open_append(FILE_HERE, path, 0644, &fd, NULL) < 0)
+            return 1;
+        close(fd);
+    }
     return RELEASE_FORMAT_WRITES;
 }
 

@@ -18,6 +18,9 @@
 #include "machine/init/supervisor_configuration.h"
 
 #define STORED_FORMAT_FILE "%s/" STORED_FORMAT_FILE_PREFIX "%u" /* data directory, number */
+/* A node gets the file of the previous format too. A worker can go back to the previous release,
+ * which would otherwise take it for format 1, and not open its encrypted files. */
+#define STORED_FORMAT_FILE_OLDEST (RELEASE_FORMAT_WRITES - 1)
 
 /* In the result of the steps disk-key and raise-format, and of the operation raise-format. */
 enum { TAG_STORED_FORMAT_RESULT = TAG_STEP_FIRST + 16 };

@@ -39,10 +39,12 @@ static void encrypt_configuration(int data_fd, int key_fd)
 int setup_write_format(int data_fd, int key_fd, struct imsg_out *result, struct err *err)
 {
     char path[PATH_BYTES];
-    STR_MUST_FORMAT(path, sizeof path, STORED_FORMAT_FILE, ".", RELEASE_FORMAT_WRITES);
-    int rc = file_write_atomic(data_fd, path, STR(""), 0644, err);
-    if (rc < 0)
-        return rc;
+    for (uint32_t format = STORED_FORMAT_FILE_OLDEST; format <= RELEASE_FORMAT_WRITES; format++) {
+        STR_MUST_FORMAT(path, sizeof path, STORED_FORMAT_FILE, ".", format);
+        const int rc = file_write_atomic(data_fd, path, STR(""), 0644, err);
+        if (rc < 0)
+            return rc;
+    }
     encrypt_configuration(data_fd, key_fd);
     imsg_put_u64(result, TAG_STORED_FORMAT_RESULT, RELEASE_FORMAT_WRITES);
     return 0;
