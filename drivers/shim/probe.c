@@ -49,32 +49,37 @@ static int connect_to(const struct addrinfo *service, struct err *err)
     if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit) < 0 ||
         connect(fd, service->ai_addr, service->ai_addrlen) < 0)
         rc = err_set(err, E_UNAVAILABLE,
-                     PROBE_CONNECT_FAILED "the Service default/kubernetes at %s:443: %s", ip,
+                     "a pod cannot connect to the Service default/kubernetes at %s:443: %s", ip,
                      strerror(errno == EINPROGRESS ? ETIMEDOUT : errno));
     if (fd >= 0)
         close(fd);
     return rc;
 }
 
-static int check_service(const char *host, const char *port, struct err *err)
+static enum probe_exit check_service(const char *host, const char *port, struct err *err)
 {
     const struct addrinfo hints = {.ai_family = AF_INET, .ai_socktype = SOCK_STREAM};
     struct addrinfo *service;
     int rc = getaddrinfo(host, port, &hints, &service);
-    if (rc != 0)
-        return err_set(err, E_UNAVAILABLE, PROBE_LOOKUP_FAILED "%s in the cluster's DNS: %s", host,
-                       rc == EAI_AGAIN ? "it fails or does not respond" : gai_strerror(rc));
+    if (rc != 0) {
+        err_set(err, E_UNAVAILABLE, "a pod cannot look up %s in the cluster's DNS: %s", host,
+                rc == EAI_AGAIN ? "it fails or does not respond" : gai_strerror(rc));
+        return PROBE_LOOKUP_FAILED;
+    }
     rc = strcmp(port, "0") == 0 ? 0 : connect_to(service, err);
     freeaddrinfo(service);
-    return rc;
+    return rc < 0 ? PROBE_CONNECT_FAILED : PROBE_PASSED;
 }
 
 int probe_main(const char *token_path, const char *scratch_path, const char *host, const char *port)
 {
     char token[TOKEN_BYTES] = "", copy[TOKEN_BYTES] = "";
     struct err err = {0};
-    const bool failed =
-        read_token(token_path, token, &err) < 0 || write_text(scratch_path, token, &err) < 0 ||
-        read_token(scratch_path, copy, &err) < 0 || check_service(host, port, &err) < 0;
-    return write_text(PROBE_MESSAGE_PATH, failed ? err.text : copy, NULL) < 0 || failed;
+    const bool copied = read_token(token_path, token, &err) == 0 &&
+                        write_text(scratch_path, token, &err) == 0 &&
+                        read_token(scratch_path, copy, &err) == 0;
+    const enum probe_exit code = copied ? check_service(host, port, &err) : PROBE_VOLUME_FAILED;
+    if (write_text(PROBE_MESSAGE_PATH, code == PROBE_PASSED ? copy : err.text, NULL) < 0)
+        return PROBE_VOLUME_FAILED;
+    return (int)code;
 }

@@ -158,6 +158,11 @@ static bool terminate_pods(void *ctx, bool hurry, struct err *waiting)
     return node_terminate_pods(((struct node_role *)ctx)->node, hurry, pods_terminated, waiting);
 }
 
+static bool is_shutting_down(void *ctx)
+{
+    return node_is_shutting_down(((struct node_role *)ctx)->node);
+}
+
 static void restart(void *ctx)
 {
     role_exit_restart(((struct node_role *)ctx)->env, "the machine stays up, and takes pods again");
@@ -242,6 +247,7 @@ static void start_agent(void *ctx)
         .dir_fd = r->facts.data_fd,
         .terminate_pods = terminate_pods,
         .restart = restart,
+        .is_shutting_down = is_shutting_down,
         .event = agent_event,
         .hold_image = hold_image,
         .probe_pod_start = probe_pod_start,

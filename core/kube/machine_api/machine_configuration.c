@@ -1,6 +1,8 @@
 /* See machine_configuration.h. */
 #include "kube/machine_api/machine_configuration.h"
 
+#include "kube/machine_api/trial.h"
+
 const char *node_configuration_outcome(const struct json *machine)
 {
     struct str request = json_path_str(machine, "spec.configuration.request");
@@ -19,7 +21,7 @@ bool node_configuration_in_progress(const struct json *machine)
 
 bool node_configuration_is_rebooting(const struct json *status)
 {
-    return str_starts(json_path_str(status, "message"), STR(CONFIGURATION_REBOOTING));
+    return trial_reason_of(status) == TRIAL_REASON_REBOOTING;
 }
 
 bool node_configuration_has_confirmation(const struct json *machine)

@@ -5,10 +5,8 @@
 
 #include "lib/codec/json.h"
 
-/* The message of a node that reboots for kernel.arguments starts with this. It is no phase, because
- * release 0.2.0 takes an unknown phase for the end. */
-#define CONFIGURATION_REBOOTING "rebooting"
-/* What such a boot may take, from PID 1's start, in addition to the request's trialSeconds. */
+/* What a boot for kernel.arguments may take, from PID 1's start, in addition to the request's
+ * trialSeconds. */
 enum { CONFIGURATION_BOOT_S = 300 };
 
 bool node_configuration_is_rebooting(const struct json *status);

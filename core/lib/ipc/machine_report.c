@@ -17,6 +17,7 @@ enum {
     TAG_PROCESS_ERROR,
     TAG_PROCESS_ERROR_S,
     TAG_PROCESS_LATE,
+    TAG_PROCESS_WAS_STUCK,
     TAG_PROCESS_POOLS,
 };
 
@@ -142,6 +143,8 @@ void machine_report_put(struct imsg_out *m, const struct machine_report *report)
         imsg_put(m, TAG_PROCESS_ERROR, p->last_error);
         imsg_put_u64(m, TAG_PROCESS_ERROR_S, p->last_error_s);
         imsg_put_u64(m, TAG_PROCESS_LATE, p->late);
+        if (p->was_stuck)
+            imsg_put(m, TAG_PROCESS_WAS_STUCK, STR(""));
         if (p->pools.n)
             imsg_put(m, TAG_PROCESS_POOLS, p->pools);
     }
@@ -164,6 +167,8 @@ static void get_process_field(struct process_report *p, uint8_t tag, struct str 
         p->last_error_s = number_of(bytes);
     else if (tag == TAG_PROCESS_LATE)
         p->late = number_of(bytes);
+    else if (tag == TAG_PROCESS_WAS_STUCK)
+        p->was_stuck = true;
     else if (tag == TAG_PROCESS_POOLS)
         p->pools = bytes;
 }

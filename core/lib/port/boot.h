@@ -81,7 +81,7 @@ enum boot_step {
     /* The supervisor starts these itself, also on a Linux host. */
     STEP_PARSE_CONFIG,  /* path: for messages, FILE */
     STEP_STORED_CONFIG, /* directory, has_imports, FILE: machine/config/config_sources.h */
-    STEP_REVERT_CONFIG, /* reason, FILE */
+    STEP_REVERT_CONFIG, /* reason, name: of that for programs, FILE */
     STEP_FIREWALL,      /* settings, FILE: addresses as JSON -> FILE: the rules' socket, if any */
     STEP_DISK_KEY,      /* as STEP_STORED_CONFIG, path: of the TPM -> FILE, if there is a key */
     STEP_RAISE_FORMAT,  /* FILE: the data directory */

@@ -19,6 +19,7 @@ struct machine_report {
         uint64_t last_error_s; /* Unix time */
         bool late;             /* it has missed a ping */
         struct str pools;      /* its notes; see lib/net/pool_notes.h */
+        bool was_stuck;        /* its last failure: it was killed for that */
     } processes[REPORT_PROCESSES_MAX];
     size_t process_count;
     struct str clock_source;     /* the NTP server; empty: none has responded, or this is a host */

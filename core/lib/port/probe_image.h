@@ -6,8 +6,8 @@
  *   /PROBE_PROGRAM TOKEN-FILE SCRATCH-FILE HOST PORT
  *
  * It copies the token to the scratch file and reads it back, resolves HOST and connects to its
- * PORT, unless that is 0. It then exits with 0 and the token as its termination message, or with 1
- * and the cause.
+ * PORT, unless that is 0. It then exits with 0 and the token as its termination message, or with
+ * another `enum probe_exit` and the cause.
  */
 #ifndef PORT_PROBE_IMAGE_H
 #define PORT_PROBE_IMAGE_H
@@ -16,9 +16,8 @@
 
 #define PROBE_PROGRAM      "keelson-probe"
 #define PROBE_MESSAGE_PATH "/dev/termination-log"
-/* How the causes begin that concern the network. */
-#define PROBE_LOOKUP_FAILED  "a pod cannot look up "
-#define PROBE_CONNECT_FAILED "a pod cannot connect to "
+
+enum probe_exit { PROBE_PASSED, PROBE_VOLUME_FAILED, PROBE_LOOKUP_FAILED, PROBE_CONNECT_FAILED };
 
 /* An archive for the runtime's image_load; the descriptor is the caller's. */
 int probe_image_open(int *ret_fd, struct err *err) MUST_CHECK;

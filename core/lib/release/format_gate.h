@@ -76,7 +76,12 @@
     /* A Backup may include volumes, and a VolumeRestore may be created. */ \
     X(VOLUME_BACKUPS, 4, OLD_RELEASE, "volume_backups_are_refused") \
     /* Notifiers may be created. */ \
-    X(NOTIFIERS, 4, OLD_RELEASE, "notifiers_are_refused")
+    X(NOTIFIERS, 4, OLD_RELEASE, "notifiers_are_refused") \
+    /* A NodeMachine may have spec.trial, and reasons in its status. The old code is \
+     * kube/machine_api/trial_old_form.h, which also serves workers that run 0.4.0. */ \
+    X(TYPED_TRIALS, 5, OLD_RELEASE, "") \
+    /* A claim in a Backup's status has the reason why it was skipped. */ \
+    X(BACKUP_CLAIM_REASONS, 5, OLD_RELEASE, "")
 /* clang-format on */
 
 enum format_gate {

@@ -12,8 +12,8 @@
 /* The stored formats that this release can read, and the newest that it writes.
  * image/release/mkrelease copies these lines into the manifest. */
 #define RELEASE_FORMAT_READS_MIN 1
-#define RELEASE_FORMAT_READS_MAX 4
-#define RELEASE_FORMAT_WRITES    4
+#define RELEASE_FORMAT_READS_MAX 5
+#define RELEASE_FORMAT_WRITES    5
 
 struct release_version {
     uint32_t major, minor, patch;

@@ -35,7 +35,8 @@ struct machine_agent_options {
     /* Starts to terminate the pods, as for a shutdown; true once that is done, which wakes the
      * agent. See node_terminate_pods of node.h. */
     bool (*terminate_pods)(void *ctx, bool hurry, struct err *waiting);
-    void (*restart)(void *ctx); /* this process, which undoes terminate_pods */
+    void (*restart)(void *ctx);          /* this process, which undoes terminate_pods */
+    bool (*is_shutting_down)(void *ctx); /* needs a client; or NULL */
     void (*event)(void *ctx, bool warning, const char *reason, const char *message);
     /* These need a client. The first three are node_hold_image and node_probe_pod_* of node.h. */
     void (*hold_image)(void *ctx, const char *image_id);

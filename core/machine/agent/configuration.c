@@ -20,7 +20,6 @@
  * request continues from the record in the boot slots (machine/boot_slots/arguments.h).
  */
 #include "kube/machine_api/node_configuration.h"
-#include "kube/machine_api/trial.h"
 #include "lib/base/limits.h"
 #include "lib/base/str_buffer.h"
 #include "machine/agent/configuration_reboot.h"
@@ -47,13 +46,15 @@ struct configuration {
 
     /* The latest request */
     char request[ID_BYTES], revision[ID_BYTES], phase[16], message[1024];
+    enum trial_reason reason; /* of the message */
     int64_t trial_s;
     bool tried, was_rebooting;
     bool asks_confirmation, has_confirmation;
     enum { PODS_UNKNOWN, PODS_WORK, PODS_BROKEN } pods_before;
     int64_t baseline_end_ms;
     char failure[FAILURE_BYTES]; /* during the trial; or "" */
-    int64_t remote_requests;     /* when the processes were first seen running; -1: not yet */
+    enum trial_reason failure_reason;
+    int64_t remote_requests; /* when the processes were first seen running; -1: not yet */
 };
 
 static bool in_progress(const struct configuration *c)
@@ -61,9 +62,11 @@ static bool in_progress(const struct configuration *c)
     return cstr_eq(c->phase, "Applying") || cstr_eq(c->phase, "Trial");
 }
 
-static void set_phase(struct configuration *c, const char *phase, const char *message)
+static void set_phase(struct configuration *c, const char *phase, enum trial_reason reason,
+                      const char *message)
 {
     STR_MUST_COPY(c->phase, sizeof c->phase, str_of(phase));
+    c->reason = reason;
     str_shorten(c->message, sizeof c->message, str_of(message));
 }
 
@@ -76,6 +79,7 @@ static void resume_in(struct configuration *c, int64_t delay_ms)
 static void wait_for(struct configuration *c, const char *what, const char *detail)
 {
     str_shorten_format(c->message, sizeof c->message, "%s%s", what, detail);
+    c->reason = TRIAL_REASON_OTHER;
     resume_in(c, RETRY_MS);
 }
 
@@ -92,20 +96,20 @@ static const struct json *own_attempt(const struct configuration *c)
 }
 
 /* True if the request cannot end before a reboot, which this starts. */
-static bool revert_arguments(struct configuration *c, const char *why)
+static bool revert_arguments(struct configuration *c, enum trial_reason reason, const char *why)
 {
     if (!arguments_on_trial(c))
         return false;
-    configuration_reboot_revert(&c->reboot, why);
+    configuration_reboot_revert(&c->reboot, reason, why);
     resume_in(c, 0);
     return true;
 }
 
 static void refuse(struct configuration *c, const char *why)
 {
-    if (revert_arguments(c, why))
+    if (revert_arguments(c, TRIAL_REASON_OTHER, why))
         return;
-    set_phase(c, "Refused", why);
+    set_phase(c, "Refused", TRIAL_REASON_OTHER, why);
     machine_agent_event(c->agent, true, "ConfigurationRefused", "configuration refused: %s", why);
     resume_in(c, 0);
 }
@@ -166,19 +170,20 @@ static void remove_probe_pod(struct configuration *c)
 
 /* ---- starting a trial ---- */
 
-static void probed_before(void *ctx, const char *failure)
+static void probed_before(void *ctx, const struct err *failure)
 {
     struct configuration *c = ctx;
     c->operating = false;
     if (!failure && c->paths_before.code)
-        failure = c->paths_before.text;
+        failure = &c->paths_before;
     if (failure && loop_now_ms(c->options->loop) < c->baseline_end_ms) {
         resume_in(c, PROBE_AGAIN_MS);
         return;
     }
     if (failure)
         machine_agent_event(c->agent, true, "PodNetworkNotChecked",
-                            "the trial omits the pod network, which fails already: %s", failure);
+                            "the trial omits the pod network, which fails already: %s",
+                            failure->text);
     c->pods_before = failure ? PODS_BROKEN : PODS_WORK;
     remove_probe_pod(c); /* the trial needs one that got its network afterwards */
     resume_in(c, 0);
@@ -189,8 +194,8 @@ static void probe_before(struct configuration *c, const struct json *machine)
 {
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
-    if (trial_check_paths(c->options, trial_baseline_of(&a, machine),
-                          c->baseline_end_ms - BASELINE_MS, &c->paths_before) == 0)
+    if (trial_check_paths(c->options, trial_of(&a, machine), c->baseline_end_ms - BASELINE_MS,
+                          &c->paths_before) == 0)
         c->paths_before.code = 0;
     c->operating = c->has_probe_pod = true;
     pod_probe_run(&c->probe);
@@ -226,8 +231,8 @@ static void got_layers(void *ctx, const struct client_reply *r)
         json_remove(layers, "firewallConfirmed");
     if (!str_is(json_path_str(layers, "revision"), c->revision)) {
         static const char why[] = "the NodeConfigurations have changed since the request";
-        if (!revert_arguments(c, why))
-            set_phase(c, "Superseded", why);
+        if (!revert_arguments(c, TRIAL_REASON_OTHER, why))
+            set_phase(c, "Superseded", TRIAL_REASON_OTHER, why);
         resume_in(c, 0);
     } else if (r->body.n > OPERATION_JSON_MAX_BYTES - 2 * KERNEL_ARGUMENTS_BYTES) {
         refuse(c, "the node's NodeConfigurations exceed 1 MiB together");
@@ -292,7 +297,7 @@ static void got_remote_requests(void *ctx, const struct client_reply *r)
     wait_for(c, "waiting for a request from another machine, such as kubectl's", "");
 }
 
-static void health_checked(void *ctx, const char *failure)
+static void health_checked(void *ctx, enum trial_reason reason, const char *failure)
 {
     struct configuration *c = ctx;
     c->operating = false;
@@ -301,15 +306,17 @@ static void health_checked(void *ctx, const char *failure)
         failure = "waiting for an administrator to run keelson firewall confirm";
     }
     str_shorten(c->failure, sizeof c->failure, str_of(failure));
-    if (failure)
-        wait_for(c, "", c->failure);
-    else if (c->options->appliance && c->options->control_plane &&
-             json_path_bool(c->running, "addressing", false))
+    c->failure_reason = reason;
+    if (failure) {
+        set_phase(c, "Trial", reason, c->failure);
+        /* The first verdict is about to arrive. */
+        resume_in(c, reason == TRIAL_REASON_AWAITING_VERDICT ? BUSY_MS : RETRY_MS);
+    } else if (c->options->appliance && c->options->control_plane &&
+               json_path_bool(c->running, "addressing", false)) {
         get_layers(c, got_remote_requests);
-    else
+    } else {
         operate(c, OPERATION_CONFIGURATION_CONFIRM, NULL, confirmed);
-    if (cstr_eq(c->failure, TRIAL_AWAITS_WORKLOADS)) /* the first verdict is about to arrive */
-        resume_in(c, BUSY_MS);
+    }
 }
 
 static void checked(void *ctx, const struct operation_result *r)
@@ -334,6 +341,7 @@ static void check(struct configuration *c)
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     struct json *arguments = json_new(&a, JSON_OBJECT);
     json_set_cstr(&a, arguments, "failure", c->failure);
+    json_set_cstr(&a, arguments, "reason", trial_reason_name(c->failure_reason));
     operate(c, OPERATION_CONFIGURATION_CHECK, arguments, checked);
 }
 
@@ -351,6 +359,7 @@ static void take_request(struct configuration *c, const struct json *spec)
     c->asks_confirmation = false;
     c->baseline_end_ms = loop_now_ms(c->options->loop) + BASELINE_MS;
     c->failure[0] = 0;
+    c->failure_reason = TRIAL_REASON_OTHER;
 }
 
 /* Continues what an earlier process has reported. */
@@ -361,7 +370,8 @@ static void adopt(struct configuration *c, const struct json *spec, const struct
         !str_eq(json_path_str(spec, "request"), json_path_str(status, "request")))
         return;
     take_request(c, spec);
-    set_phase(c, json_path_cstr(status, "phase"), json_path_cstr(status, "message"));
+    set_phase(c, json_path_cstr(status, "phase"), trial_reason_of(status),
+              json_path_cstr(status, "message"));
     c->was_rebooting = cstr_eq(c->phase, "Applying") && node_configuration_is_rebooting(status);
 }
 
@@ -370,34 +380,37 @@ static void continue_after_reboot(struct configuration *c, const struct json *no
     c->was_rebooting = arguments_on_trial(c) && own_attempt(c);
     if (!c->was_rebooting)
         return;
-    set_phase(c, "Applying", CONFIGURATION_REBOOTING ": waiting for the node and its data disks");
+    set_phase(c, "Applying", TRIAL_REASON_REBOOTING,
+              CONFIGURATION_REBOOTING ": waiting for the node and its data disks");
     if (!configuration_reboot_has_ended(&c->reboot, node))
         return;
     c->was_rebooting = false;
     c->tried = false;
     c->pods_before = json_path_bool(own_attempt(c), "checksPods", false) ? PODS_WORK : PODS_BROKEN;
-    set_phase(c, "Applying", "");
+    set_phase(c, "Applying", TRIAL_REASON_OTHER, "");
 }
 
 static void conclude(struct configuration *c)
 {
     const char *problem = json_path_cstr(c->running, "problem");
+    const enum trial_reason reason = trial_reason_parse(json_path_str(c->running, "problemReason"));
     trial_clear(&c->trial);
     if (str_is(json_path_str(c->running, "revision"), c->revision)) {
-        set_phase(c, "Confirmed", "");
+        set_phase(c, "Confirmed", TRIAL_REASON_OTHER, "");
         machine_agent_event(c->agent, false, "ConfigurationApplied", "configuration applied");
         return;
     }
     problem = problem[0] ? problem : "the node restarted before it had confirmed";
-    if (revert_arguments(c, problem))
+    if (revert_arguments(c, reason, problem))
         return;
-    set_phase(c, "Reverted", problem);
+    set_phase(c, "Reverted", reason, problem);
     const struct json *attempt = own_attempt(c);
     if (str_is(json_path_str(attempt, "phase"), "Confirmed"))
         str_shorten_append(c->message, sizeof c->message,
                            ". The new kernel.arguments stay until the next boot");
     else if (json_get(attempt, "check"))
-        set_phase(c, "Reverted", json_path_cstr(attempt, "check"));
+        set_phase(c, "Reverted", trial_reason_parse(json_path_str(attempt, "checkReason")),
+                  json_path_cstr(attempt, "check"));
     else if (json_get(attempt, "message"))
         str_shorten_format(c->message, sizeof c->message, "kernel.arguments: %s",
                            json_path_cstr(attempt, "message"));
@@ -412,7 +425,8 @@ static void advance_reboot(struct configuration *c, const struct json *status, b
     if (rc < 0)
         refuse(c, state.text);
     else
-        set_phase(c, c->reboot.reverts ? "Trial" : "Applying", state.text);
+        set_phase(c, c->reboot.reverts ? "Trial" : "Applying",
+                  rc > 0 ? TRIAL_REASON_REBOOTING : TRIAL_REASON_OTHER, state.text);
 }
 
 static void advance(struct configuration *c, const struct json *machine, const struct json *node)
@@ -428,7 +442,7 @@ static void advance(struct configuration *c, const struct json *machine, const s
         if (!str_copy(c->revision, sizeof c->revision, json_path_str(c->running, "revision")))
             c->revision[0] = 0;
         if (!cstr_eq(c->phase, "Trial"))
-            set_phase(c, "Trial", "");
+            set_phase(c, "Trial", TRIAL_REASON_OTHER, "");
         c->tried = true;
         c->has_confirmation =
             str_is(request, c->request) && node_configuration_has_confirmation(machine);
@@ -443,7 +457,7 @@ static void advance(struct configuration *c, const struct json *machine, const s
     if (!c->reboot.active && in_progress(c) && c->tried)
         conclude(c);
     if (!c->reboot.active && (withdrawn || !in_progress(c)))
-        revert_arguments(c, "the request expired or was withdrawn");
+        revert_arguments(c, TRIAL_REASON_OTHER, "the request expired or was withdrawn");
     if (c->reboot.active) {
         advance_reboot(c, status, withdrawn);
         return;
@@ -455,7 +469,7 @@ static void advance(struct configuration *c, const struct json *machine, const s
     }
     if (request.n && !expired && !str_is(request, c->request)) {
         take_request(c, spec);
-        set_phase(c, "Applying", "");
+        set_phase(c, "Applying", TRIAL_REASON_OTHER, "");
         c->tried = false;
     }
     if (!in_progress(c))
@@ -498,6 +512,7 @@ static void report(struct configuration *c)
     json_remove(status, "addressing");
     json_remove(status, "checksPods");
     json_remove(status, "problem");
+    json_remove(status, "problemReason");
     json_remove(status, "kernelArguments");
     if (!json_path_str(status, "revision").n)
         json_remove(status, "revision");
@@ -505,8 +520,7 @@ static void report(struct configuration *c)
         json_set_cstr(&a, status, "request", c->request);
     if (c->phase[0])
         json_set_cstr(&a, status, "phase", c->phase);
-    if (message[0])
-        json_set_cstr(&a, status, "message", message);
+    trial_set_message(&a, status, c->reason, message);
     if (a.failed)
         machine_agent_wake(c->agent, RETRY_MS);
     else

@@ -19,11 +19,16 @@ void configuration_reboot_try(struct configuration_reboot *r, struct str argumen
     STR_MUST_COPY(r->text, sizeof r->text, arguments);
 }
 
-void configuration_reboot_revert(struct configuration_reboot *r, const char *reason)
+void configuration_reboot_revert(struct configuration_reboot *r, enum trial_reason reason,
+                                 const char *why)
 {
-    *r = (struct configuration_reboot){
-        .agent = r->agent, .active = true, .reverts = true, .checked = true, .request = ""};
-    str_shorten(r->text, sizeof r->text, str_of(reason));
+    *r = (struct configuration_reboot){.agent = r->agent,
+                                       .active = true,
+                                       .reverts = true,
+                                       .checked = true,
+                                       .revert_reason = reason,
+                                       .request = ""};
+    str_shorten(r->text, sizeof r->text, str_of(why));
 }
 
 static void operation_done(void *ctx, const struct operation_result *result)
@@ -47,7 +52,8 @@ static void operate(struct configuration_reboot *r)
     if (r->operating || loop_now_ms(o->loop) < r->retry_at_ms)
         return;
     struct json *arguments = json_new(&a, JSON_OBJECT);
-    json_set_cstr(&a, arguments, r->reverts ? "reason" : "arguments", r->text);
+    json_set_cstr(&a, arguments, r->reverts ? "check" : "arguments", r->text);
+    json_set_cstr(&a, arguments, "checkReason", trial_reason_name(r->revert_reason));
     json_set_cstr(&a, arguments, "request", r->request);
     json_set_i64(&a, arguments, "trialSeconds", r->trial_s);
     json_set_bool(&a, arguments, "checksPods", r->checks_pods);
@@ -87,7 +93,7 @@ int configuration_reboot_sync(struct configuration_reboot *r, const struct json 
     str_shorten_format(message->text, sizeof message->text,
                        CONFIGURATION_REBOOTING " to %s kernel.arguments%s%s",
                        r->reverts ? "revert" : "try", waiting.text[0] ? ": " : "", waiting.text);
-    return 0;
+    return 1;
 }
 
 bool configuration_reboot_has_ended(struct configuration_reboot *r, const struct json *node)

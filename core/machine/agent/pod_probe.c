@@ -4,5 +4,5 @@
 void pod_probe_run(struct pod_probe *p)
 {
     struct err err = {0};
-    p->done(p->ctx, p->options->probe_pod_start(p->options->ctx, &err) < 0 ? err.text : NULL);
+    p->done(p->ctx, p->options->probe_pod_start(p->options->ctx, &err) < 0 ? &err : NULL);
 }

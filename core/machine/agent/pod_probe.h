@@ -10,8 +10,9 @@
 
 struct pod_probe {
     const struct machine_agent_options *options;
-    /* failure: NULL, or what does not work; valid during the call. */
-    void (*done)(void *ctx, const char *failure);
+    /* failure: NULL, or what does not work, with a code of node_probe_pod_start; valid during the
+     * call. */
+    void (*done)(void *ctx, const struct err *failure);
     void *ctx;
 };
 

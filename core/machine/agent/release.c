@@ -91,12 +91,12 @@ struct step {
     const char *reported; /* the phase that the API has for this request; or "" */
 };
 
-static void report(const struct step *s, const char *phase, const char *message)
+static void report_reason(const struct step *s, const char *phase, enum trial_reason reason,
+                          const char *message)
 {
     struct arena *a = s->arena;
     struct json *status = json_new(a, JSON_OBJECT);
-    if (message[0])
-        json_set_cstr(a, status, "message", message);
+    trial_set_message(a, status, reason, message);
     json_set_cstr(a, status, "phase", phase);
     json_set_cstr(a, status, "request", s->request);
     json_set_cstr(a, status, "version", s->version);
@@ -106,11 +106,24 @@ static void report(const struct step *s, const char *phase, const char *message)
         machine_agent_set_status(s->part->agent, "release", status);
 }
 
+static void report(const struct step *s, const char *phase, const char *message)
+{
+    report_reason(s, phase, TRIAL_REASON_OTHER, message);
+}
+
+static void report_trial(const struct step *s)
+{
+    const struct release_part *r = s->part;
+    const bool ends = r->options->is_shutting_down && r->options->is_shutting_down(r->options->ctx);
+    report_reason(s, "Trial", ends ? TRIAL_REASON_SHUTTING_DOWN : r->check_reason, r->check);
+}
+
 /* Reports a final phase, with one event. */
-static void conclude(const struct step *s, const char *phase, const char *message)
+static void conclude(const struct step *s, const char *phase, enum trial_reason reason,
+                     const char *message)
 {
     struct release_part *r = s->part;
-    report(s, phase, message);
+    report_reason(s, phase, reason, message);
     if (r->busy || cstr_eq(r->concluded_request, s->request))
         return;
     if (!str_copy(r->concluded_request, sizeof r->concluded_request, str_of(s->request)))
@@ -230,7 +243,7 @@ static void prepare(const struct step *s, const struct json *status)
         adopt(s, status);
     }
     if (f->state == FETCH_REFUSED) {
-        conclude(s, "Refused", f->message);
+        conclude(s, "Refused", TRIAL_REASON_OTHER, f->message);
     } else if (f->state == FETCH_WANTED) {
         report(s, "Staging", f->message);
         if (is_due(r))
@@ -250,17 +263,20 @@ static void reconcile(const struct step *s, const struct json *status)
                      str_is(json_path_str(attempt, "version"), s->version);
     bool running = cstr_eq(s->version, r->options->version);
     if (running && is_on_trial(r) && !json_get(attempt, "arguments"))
-        report(s, "Trial", r->check);
+        report_trial(s);
     else if (running)
-        conclude(s, "Confirmed", "");
+        conclude(s, "Confirmed", TRIAL_REASON_OTHER, "");
     else if (attempted && str_is(json_path_str(attempt, "phase"), "RolledBack"))
-        conclude(s, "RolledBack", json_path_cstr(attempt, "message"));
+        conclude(s, "RolledBack", trial_reason_parse(json_path_str(attempt, "checkReason")),
+                 json_path_cstr(attempt, "message"));
     else if (attempted && str_is(json_path_str(attempt, "phase"), "Confirmed"))
-        conclude(s, "RolledBack", "it was confirmed, but the node has booted the other slot since");
+        conclude(s, "RolledBack", TRIAL_REASON_OTHER,
+                 "it was confirmed, but the node has booted the other slot since");
     else if (cstr_eq(s->reported, "RolledBack"))
-        conclude(s, "RolledBack", json_path_cstr(status, "message"));
+        conclude(s, "RolledBack", trial_reason_of(status), json_path_cstr(status, "message"));
     else if (cstr_eq(s->reported, "Trial") || has_lost_attempt(s))
-        conclude(s, "RolledBack", "the node has booted the other slot, and has no record of why");
+        conclude(s, "RolledBack", TRIAL_REASON_OTHER,
+                 "the node has booted the other slot, and has no record of why");
     else if (is_on_trial(r))
         report(s, "Staging", "waiting for the trial of the running release to end");
     else
@@ -297,7 +313,7 @@ static void sync_release(void *self, const struct json *machine, const struct js
     } else if (!s.request[0] || strlen(s.request) >= RELEASE_REQUEST_BYTES) {
         report(&s, "Refused", "spec.release.request must have 1 to 253 bytes");
     } else if (!r->options->appliance) {
-        conclude(&s, "Refused",
+        conclude(&s, "Refused", TRIAL_REASON_OTHER,
                  "A/B upgrades are available only on the appliance, and this node is a Linux host: "
                  "install the new package there, and restart the service");
     } else if (r->disk) {

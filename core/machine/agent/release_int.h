@@ -36,6 +36,7 @@ struct release_part {
     char concluded_request[RELEASE_REQUEST_BYTES];
     struct trial trial;
     char check[RELEASE_MESSAGE_BYTES]; /* the health check that is failing */
+    enum trial_reason check_reason;
 };
 
 /* release.c */

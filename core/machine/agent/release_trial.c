@@ -9,13 +9,15 @@
 #include "lib/codec/ascii.h"
 #include "machine/agent/release_int.h"
 
-static void fail(struct release_part *r, const char *what, const char *why)
+static void fail(struct release_part *r, enum trial_reason reason, const char *what,
+                 const char *why)
 {
     struct arena a CLEANUP_ARENA;
     char text[RELEASE_MESSAGE_BYTES];
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     str_shorten_format(text, sizeof text, "%s%.500s", what, why);
     ascii_copy(r->check, sizeof r->check, str_of(text));
+    r->check_reason = reason;
     const struct json *attempt = json_get(r->disk, "attempt");
     if (!str_is(json_path_str(attempt, "phase"), "Rebooting") ||
         strcmp(json_path_cstr(attempt, "check"), r->check) == 0) {
@@ -25,6 +27,7 @@ static void fail(struct release_part *r, const char *what, const char *why)
     log_info("trial of release %s: %s", r->options->version, r->check);
     struct json *arguments = json_new(&a, JSON_OBJECT);
     json_set_cstr(&a, arguments, "check", r->check);
+    json_set_cstr(&a, arguments, "checkReason", trial_reason_name(reason));
     release_request(r, OPERATION_RELEASE_STATUS, arguments, -1, release_status_read);
 }
 
@@ -32,7 +35,7 @@ static void confirmed(void *ctx, const struct operation_result *result)
 {
     struct release_part *r = ctx;
     if (result->rc < 0) {
-        fail(r, "the release cannot be marked good: ", result->message);
+        fail(r, TRIAL_REASON_OTHER, "the release cannot be marked good: ", result->message);
         return;
     }
     log_info("release %s is healthy and marked good", r->options->version);
@@ -41,10 +44,10 @@ static void confirmed(void *ctx, const struct operation_result *result)
     release_finish(r, result);
 }
 
-static void checked(void *ctx, const char *failure)
+static void checked(void *ctx, enum trial_reason reason, const char *failure)
 {
     if (failure)
-        fail(ctx, "", failure);
+        fail(ctx, reason, "", failure);
     else
         release_request(ctx, OPERATION_RELEASE_CONFIRM, NULL, -1, confirmed);
 }

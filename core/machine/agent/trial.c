@@ -4,38 +4,38 @@
 #include "kube/health/node.h"
 #include "kube/health/paths.h"
 #include "kube/health/workloads.h"
-#include "kube/machine_api/trial.h"
 #include "lib/base/limits.h"
 #include "lib/base/map.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/ascii.h"
 #include "lib/codec/condition.h"
-#include "lib/port/probe_image.h"
 #include "machine/agent/parts.h"
 #include "machine/agent/status_writer.h"
 
+#define AWAITS_WORKLOADS "waiting for workloads"
+
 enum { REQUEST_MS = 10000, FAILURE_BYTES = 700 };
 
-static void finish(struct trial *t, const char *what, const char *why)
+static void finish(struct trial *t, enum trial_reason reason, const char *what, const char *why)
 {
     char text[FAILURE_BYTES], plain[FAILURE_BYTES];
     str_shorten_format(text, sizeof text, "%s%s", what, t->arena.failed ? "out of memory" : why);
     ascii_copy(plain, sizeof plain, str_of(text));
     arena_clear(&t->arena);
-    t->options.done(t->options.ctx, plain[0] ? plain : NULL);
+    t->options.done(t->options.ctx, reason, plain[0] ? plain : NULL);
 }
 
 /* A failure of the node itself, after which its workloads are judged again. */
 static void fail(struct trial *t, const char *what, const char *why)
 {
     t->awaits_verdict = t->workloads_passed = false;
-    finish(t, what, why);
+    finish(t, TRIAL_REASON_OTHER, what, why);
 }
 
 static void pass(struct trial *t)
 {
     t->workloads_passed = !t->arena.failed;
-    finish(t, "", "");
+    finish(t, TRIAL_REASON_OTHER, "", "");
 }
 
 static void read_failed(struct trial *t, const char *why)
@@ -114,9 +114,21 @@ static void pods_read(void *ctx, const struct client_reply *reply)
         return;
     const char *failing = find_failing(t, json_get(list, "items"));
     if (failing)
-        finish(t, TRIAL_AWAITS_WORKLOADS ": ", arena_printf(&t->arena, "%s is not ready", failing));
+        finish(t, TRIAL_REASON_WORKLOAD_NOT_READY, AWAITS_WORKLOADS ": ",
+               arena_printf(&t->arena, "%s is not ready", failing));
     else
         pass_without_verdict(t);
+}
+
+static void await_positive_verdict(struct trial *t, const struct json *verdict)
+{
+    const char *message = json_path_cstr(verdict, "message");
+    if (!verdict || json_path_bool(verdict, "passed", false)) /* then it is from before this wait */
+        finish(t, TRIAL_REASON_AWAITING_VERDICT, AWAITS_WORKLOADS, "");
+    else if (json_path_bool(verdict, "elsewhere", false))
+        finish(t, TRIAL_REASON_WORKLOAD_NOT_READY_ELSEWHERE, AWAITS_WORKLOADS ": ", message);
+    else
+        finish(t, TRIAL_REASON_WORKLOAD_NOT_READY, AWAITS_WORKLOADS ": ", message);
 }
 
 static void check_workloads(struct trial *t)
@@ -125,9 +137,9 @@ static void check_workloads(struct trial *t)
     const bool of_release = cstr_eq(t->options.subject, "release");
     const bool required = json_path_bool(t->baseline, "verdictRequired", false);
     const bool drained = of_release && json_path_bool(t->node, "spec.unschedulable", false);
-    const struct json *verdict = trial_verdict_of(&t->arena, t->machine, t->baseline);
+    const struct json *verdict = json_get(t->baseline, "verdict");
     const int64_t sequence = json_path_i64(verdict, "sequence", 0);
-    const char *failure = json_path_cstr(verdict, "failure");
+    const bool passed = json_path_bool(verdict, "passed", false);
     const bool is_new = t->awaits_verdict && sequence != t->verdict_sequence;
     if (is_new || !t->awaits_verdict)
         t->verdict_seen_ms = now_ms;
@@ -136,12 +148,13 @@ static void check_workloads(struct trial *t)
     /* Even without workloads, a verdict shows that the controllers run. */
     const bool needs_verdict = t->baseline && (drained || (of_release && required) ||
                                                json_count(json_get(t->baseline, "workloads")));
-    if (!needs_verdict || t->workloads_passed || (is_new && verdict && !failure[0]))
+    if (!needs_verdict || t->workloads_passed || (is_new && passed))
         pass(t);
     else if (now_ms - t->verdict_seen_ms < trial_verdict_timeout_ms(t->machine, t->baseline))
-        finish(t, failure[0] ? TRIAL_AWAITS_WORKLOADS ": " : TRIAL_AWAITS_WORKLOADS, failure);
+        await_positive_verdict(t, verdict);
     else if (required)
-        finish(t, TRIAL_AWAITS_WORKLOADS, ", but the leader's controllers give no verdict");
+        finish(t, TRIAL_REASON_LEADER_SILENT, AWAITS_WORKLOADS,
+               ", but the leader's controllers give no verdict");
     else if (drained) /* the pods that are here may depend on those that cannot return */
         pass_without_verdict(t);
     else
@@ -174,13 +187,13 @@ static void check_paths(struct trial *t)
 
 /* Whether the probe pod has failed on a path that is not known to have worked before the upgrade.
  * Before a configuration change, the probe pod itself has run. */
-static bool excuse(struct trial *t, const char *failure)
+static bool excuse(struct trial *t, const struct err *failure)
 {
     const struct machine_agent_options *o = machine_agent_options(t->agent);
-    const bool lookup = str_starts(str_of(failure), STR(PROBE_LOOKUP_FAILED));
+    const bool lookup = failure->code == E_NOT_FOUND;
     const char *name = lookup ? HEALTH_PATH_DNS : HEALTH_PATH_API;
     if (!t->baseline || !cstr_eq(t->options.subject, "release") || !o->check_path ||
-        (!lookup && !str_starts(str_of(failure), STR(PROBE_CONNECT_FAILED))))
+        (!lookup && failure->code != E_UNAVAILABLE))
         return false;
     for (const struct json *p = json_first(json_path(t->baseline, "node.paths")); p; p = p->next)
         if (str_is(json_str(p), name))
@@ -190,15 +203,15 @@ static bool excuse(struct trial *t, const char *failure)
     if (!t->excused)
         machine_agent_event(t->agent, true, "PodNetworkNotChecked",
                             "the trial omits a path that is not known to have worked before: %s",
-                            failure);
+                            failure->text);
     t->excused = true;
     return true;
 }
 
-static void probed(void *ctx, const char *failure)
+static void probed(void *ctx, const struct err *failure)
 {
     if (failure && !excuse(ctx, failure))
-        fail(ctx, failure[0] ? "" : "the probe pod has failed", failure);
+        fail(ctx, failure->text[0] ? "" : "the probe pod has failed", failure->text);
     else
         check_paths(ctx);
 }
@@ -256,7 +269,7 @@ static void machine_read(void *ctx, const struct client_reply *reply)
     int rc = 0;
     if (!decode(t, reply, &t->machine))
         return;
-    t->baseline = trial_baseline_of(&t->arena, t->machine);
+    t->baseline = trial_of(&t->arena, t->machine);
     if (!str_is(json_path_str(t->baseline, "subject"), t->options.subject))
         t->baseline = NULL;
     if (!t->baseline || t->hardware ||

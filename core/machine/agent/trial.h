@@ -5,14 +5,15 @@
  *   2. it is no worse than its baseline (kube/health/node.h);
  *   3. the probe pod succeeds (pod_probe.h), and the baseline's network paths still work;
  *   4. the leader finds its workloads ready (kube/machine_api/trial.h). If the leader is silent and
- * may be too old to judge them, those of their pods that are on this node must be ready.
+ *      may be too old to judge them, those of their pods that are on this node must be ready.
  *
- * The caller repeats them, and reports each failure as the message of its phase Trial. The
- * supervisor has the deadline. Nothing is stored: after a restart, all checks run again.
+ * The caller repeats them, and reports each failure as the message and reason of its phase Trial.
+ * The supervisor has the deadline. Nothing is stored: after a restart, all checks run again.
  */
 #ifndef MACHINE_TRIAL_H
 #define MACHINE_TRIAL_H
 
+#include "kube/machine_api/trial.h"
 #include "machine/agent/pod_probe.h"
 
 struct trial_options {
@@ -23,7 +24,7 @@ struct trial_options {
     bool local_api;
     bool skips_probe;
     /* failure: NULL, or the first check that fails; valid during the call. */
-    void (*done)(void *ctx, const char *failure);
+    void (*done)(void *ctx, enum trial_reason reason, const char *failure);
     void *ctx;
 };
 
@@ -38,7 +39,8 @@ struct trial {
     struct client *client;
     struct client_call *call;
     struct arena arena;
-    struct json *node, *machine, *baseline;
+    struct json *node, *machine;
+    const struct json *baseline; /* spec.trial, or NULL */
     struct err unreported;
 
     int64_t paths_since_ms; /* earlier path checks do not count; 0: not reached yet */

@@ -57,6 +57,7 @@ static void explain_expiry(struct configuration_trial *t, const struct configura
         why = err.text;
     } else if (t->check_failure[0]) {
         why = t->check_failure;
+        t->status_reason = t->check_reason;
     }
     str_shorten_format(t->reason, sizeof t->reason, "not confirmed within %lld s: %.250s",
                        (long long)(t->expires_ms - t->started_ms) / 1000, why);
@@ -189,6 +190,7 @@ static void start_trial(struct configuration_trial *t, const struct configuratio
     t->expires_ms = e->now_ms + e->trial_s * 1000;
     t->kernel_pending = changes_kernel(t, e);
     t->kernel_failure[0] = t->check_failure[0] = 0;
+    t->status_reason = TRIAL_REASON_OTHER;
     t->watched = 0;
     for (enum role_id id = 1; id < ROLE__COUNT; id++) {
         const struct configuration_process *p = &e->node->processes[id];
@@ -209,6 +211,7 @@ static void on_result(struct configuration_trial *t, const struct configuration_
         start_trial(t, e, out);
     } else if (t->operation == OPERATION_CONFIGURATION_CHECK) {
         str_shorten(t->check_failure, sizeof t->check_failure, e->text);
+        t->check_reason = e->reason;
     } else if (t->operation == OPERATION_CONFIGURATION_CONFIRM) {
         t->phase = CONFIGURATION_CONFIRMED;
         out->action = CONFIGURATION_ACTION_COMMIT;

@@ -27,6 +27,7 @@
 #ifndef BOOT_CONFIGURATION_TRIAL_H
 #define BOOT_CONFIGURATION_TRIAL_H
 
+#include "kube/machine_api/trial_reason.h"
 #include "lib/base/log.h"
 #include "lib/ipc/role.h"
 #include "lib/port/machine_operation.h"
@@ -77,8 +78,8 @@ enum configuration_event_type {
     CONFIGURATION_EVENT_LOADED, /* or that has failed */
     /* operation: one of OPERATION_CONFIGURATION_*. Unless it is refused, its result must follow. */
     CONFIGURATION_EVENT_REQUEST,
-    /* failed. Of TRY: roles, trial_s (0: the machine must reboot first). Of CHECK: text, why the
-     * node does not confirm yet. Of REPLACE: roles (0: nothing has changed). */
+    /* failed. Of TRY: roles, trial_s (0: the machine must reboot first). Of CHECK: text and reason,
+     * why the node does not confirm yet. Of REPLACE: roles (0: nothing has changed). */
     CONFIGURATION_EVENT_RESULT,
     CONFIGURATION_EVENT_APPLIED,     /* failed: nothing has changed. roles: all that restart */
     CONFIGURATION_EVENT_KERNEL_DONE, /* text: what could not be applied, if anything */
@@ -95,6 +96,7 @@ struct configuration_event {
     uint32_t roles; /* by 1 << role_id */
     int64_t trial_s;
     struct str text;
+    enum trial_reason reason;
 };
 
 enum configuration_action {
@@ -120,12 +122,13 @@ struct configuration_output {
 
 #define CONFIGURATION_NEVER INT64_MAX
 
-/* Starts zeroed. Callers may read the first four members. */
+/* Starts zeroed. Callers may read the first five members. */
 struct configuration_trial {
     enum configuration_phase phase;
     enum configuration_state state;
-    uint32_t roles;   /* that the change on trial has restarted */
-    char reason[320]; /* for its revert */
+    uint32_t roles;                  /* that the change on trial has restarted */
+    char reason[320];                /* for its revert */
+    enum trial_reason status_reason; /* the same, for programs */
 
     enum machine_operation operation; /* while OPERATING */
     int64_t due_ms;                   /* the end of PAUSED or REPLACED */
@@ -135,6 +138,7 @@ struct configuration_trial {
     uint64_t failures_before[ROLE__COUNT];
     bool kernel_pending;
     char kernel_failure[CONFIGURATION_FAILURE_BYTES], check_failure[CONFIGURATION_FAILURE_BYTES];
+    enum trial_reason check_reason;
 };
 
 void configuration_trial_step(struct configuration_trial *t, const struct configuration_event *e,

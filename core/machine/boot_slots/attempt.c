@@ -258,7 +258,7 @@ int slots_settle(struct slots *s, struct err *err)
     return slots_has_rebooted(s) ? roll_back(s, err) : 0;
 }
 
-int slots_note_check(struct slots *s, struct str check, struct err *err)
+int slots_note_check(struct slots *s, struct str check, struct str reason, struct err *err)
 {
     CLEANUP_BUF struct buf end;
     buf_init(&end, SLOTS_TEXT_BYTES);
@@ -268,6 +268,7 @@ int slots_note_check(struct slots *s, struct str check, struct err *err)
     if (!slots_is_attempted(s, s->booted))
         return 0;
     set_text(s, "check", check);
+    set_text(s, "checkReason", reason);
     return slots_attempt_save(s, err);
 }
 

@@ -120,8 +120,10 @@ const char *slots_other_not_found(const struct slots *s);
 bool slots_settle_renames(const struct slots *s);
 /* Records what has become of the attempt: it has started, was confirmed, or was rolled back. */
 int slots_settle(struct slots *s, struct err *err) MUST_CHECK;
-/* Records the health check that is failing, for the report after a rollback. */
-int slots_note_check(struct slots *s, struct str check, struct err *err) MUST_CHECK;
+/* Records the health check that is failing, for the report after a rollback. `reason` is a name of
+ * kube/machine_api/trial_reason.h. */
+int slots_note_check(struct slots *s, struct str check, struct str reason,
+                     struct err *err) MUST_CHECK;
 /* Marks the running slot good, or the kernel arguments that are on trial. */
 int slots_confirm(struct slots *s, struct err *err) MUST_CHECK;
 

@@ -12,6 +12,7 @@ enum {
     FIELD_FLAGS,
     FIELD_LAYERS,
     FIELD_PROBLEM,
+    FIELD_PROBLEM_REASON,
     FIELD_STATE,
     FIELD_CHECKS_PODS,
     FIELD_NEEDS_CONFIRMATION
@@ -26,6 +27,7 @@ int config_sources_write(const struct config_sources *s, int *ret_fd, struct err
     field_put(&out, FIELD_FLAGS, s->flags);
     field_put(&out, FIELD_LAYERS, s->layers);
     field_put(&out, FIELD_PROBLEM, s->problem);
+    field_put(&out, FIELD_PROBLEM_REASON, s->problem_reason);
     field_put_u64(&out, FIELD_STATE, s->state);
     field_put_u64(&out, FIELD_CHECKS_PODS, s->checks_pods);
     field_put_u64(&out, FIELD_NEEDS_CONFIRMATION, s->needs_confirmation);
@@ -80,6 +82,7 @@ int config_sources_read(struct arena *a, int fd, struct config_sources *ret_sour
         .flags = get(fields, FIELD_FLAGS),
         .layers = get(fields, FIELD_LAYERS),
         .problem = get(fields, FIELD_PROBLEM),
+        .problem_reason = get(fields, FIELD_PROBLEM_REASON),
         .state = (enum config_state)field_get_u64(fields, FIELD_STATE, CONFIG_CONFIRMED),
         .checks_pods = field_get_u64(fields, FIELD_CHECKS_PODS, 0),
         .needs_confirmation = field_get_u64(fields, FIELD_NEEDS_CONFIRMATION, 0),

@@ -41,6 +41,7 @@ struct config_sources { /* any may be empty */
     struct str flags;   /* JSON with the keys that flags set */
     struct str layers;
     struct str problem; /* why the last trial was reverted, or why the stored layers are unusable */
+    struct str problem_reason; /* of a revert: a name of kube/machine_api/trial_reason.h */
     enum config_state state;
     bool checks_pods;        /* the trial must show that pod traffic still works */
     bool needs_confirmation; /* by an administrator, because the trial has a new firewall */

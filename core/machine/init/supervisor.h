@@ -78,6 +78,7 @@ struct supervised {
     bool pinged; /* and has not responded */
     struct liveness liveness;
     const char *stuck;      /* why its process was killed, or NULL */
+    bool was_stuck;         /* in its last failure */
     pid_t report_requester; /* its process, if that waits for the next report; or 0 */
     bool report_changed;    /* since its last one */
 };

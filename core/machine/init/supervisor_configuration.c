@@ -188,10 +188,11 @@ static void previous_read(void *ctx, int rc, const char *message, struct imsg_in
 static int revert(struct supervisor *s, struct imsg_in *result, struct err *err)
 {
     struct supervisor_configuration *c = &s->configuration;
-    struct setup_step step = {.id = STEP_REVERT_CONFIG,
-                              .arguments.reason = c->trial.reason,
-                              .done = previous_read,
-                              .ctx = s};
+    struct setup_step step = {
+        .id = STEP_REVERT_CONFIG,
+        .arguments = {.reason = c->trial.reason, .name = trial_reason_name(c->trial.status_reason)},
+        .done = previous_read,
+        .ctx = s};
     (void)result, (void)err;
     int rc = copy_sources(c->previous_fd, &step.fd, NULL);
     if (rc < 0 || (rc = supervisor_setup(s, &step)) < 0)
@@ -312,7 +313,7 @@ int supervisor_configuration_end(struct supervisor *s, enum machine_operation op
                                  struct imsg_in *result, struct err *err)
 {
     struct configuration_event event = {.type = CONFIGURATION_EVENT_RESULT};
-    struct str problem;
+    struct str problem, reason;
     uint64_t trial_s = 0;
     if (!concerns_configuration(operation))
         return rc;
@@ -328,6 +329,8 @@ int supervisor_configuration_end(struct supervisor *s, enum machine_operation op
     event.trial_s = (int64_t)trial_s;
     if (imsg_get(result, TAG_CONFIG_PROBLEM, &problem))
         event.text = problem;
+    if (imsg_get(result, TAG_CONFIG_REASON, &reason))
+        event.reason = trial_reason_parse(reason);
     return dispatch(s, event, result, err);
 }
 

@@ -22,6 +22,7 @@ enum {
     TAG_CONFIG_RESTARTS = TAG_STEP_FIRST + 8, /* roles, by 1 << role_id */
     TAG_CONFIG_TRIAL_S,                       /* 0: the machine must reboot first */
     TAG_CONFIG_PROBLEM, /* why the stored layers are not used, or the trial is not confirmed */
+    TAG_CONFIG_REASON,  /* of the latter: a name of kube/machine_api/trial_reason.h */
 };
 
 /* problem: NULL, or why the node runs without its stored layers. */

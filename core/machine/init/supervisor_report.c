@@ -40,6 +40,7 @@ static void send_if_due(struct supervised *to)
             .late = r->liveness.ticks > 0,
             .pools = str_of(r->pools_pid == r->pid ? r->pools : ""),
             .restarts = r->restarts,
+            .was_stuck = r->was_stuck,
             .last_error = str_of(r->last_error),
             .last_error_s = (uint64_t)r->last_error_s};
     }
@@ -94,5 +95,6 @@ void supervisor_report_failure(struct supervised *r, int wait_status)
     else
         str_shorten_format(r->last_error, sizeof r->last_error, "%s%s%s", how,
                            detail[0] ? ": " : "", detail);
+    r->was_stuck = r->stuck != NULL;
     r->last_error_s = loop_realtime_ns(r->owner->o.loop) / 1000000000;
 }

@@ -114,6 +114,7 @@ void node_shut_down(struct node *n, bool graceful, void (*done)(void *ctx));
 /* A graceful shutdown that nobody is timing yet: pods get up to SHUTDOWN_PLANNED_MS, unless a call has `hurry`. Call it
  * until it returns true, which `done` announces. Meanwhile `waiting`, which may be NULL, says what takes the time. */
 bool node_terminate_pods(struct node *n, bool hurry, void (*done)(void *ctx), struct err *waiting);
+bool node_is_shutting_down(const struct node *n);
 /* Of the stages in `pods.shutdown_grace_period_by_pod_priority`. 0: there are none. */
 int64_t node_shutdown_ms(const struct node *n);
 /* The kernel has lost the route to this range, or this address; NULL: perhaps any. */
@@ -130,7 +131,8 @@ void node_hold_image(struct node *n, const char *image_id);
 /* Whether the cluster has CertificateRevocations: see node/server/revocations.h. */
 void node_revocations_announce(struct node *n, bool announced);
 /* Runs the pod of node/probe_pod.h. Call it until it returns 0, which it then does until node_probe_pod_stop;
- * meanwhile err says what fails. */
+ * meanwhile err says what fails. -E_NOT_FOUND: the pod cannot look up the API's Service. -E_UNAVAILABLE: it cannot
+ * connect to it. */
 int node_probe_pod_start(struct node *n, struct err *err) MUST_CHECK;
 void node_probe_pod_stop(struct node *n);
 /* For trials. 0 if the path of this name (health/paths.h) has worked since that time of the loop, is not checked, or

@@ -48,6 +48,7 @@ struct pod {
     char *uid, *namespace, *name;
     enum pod_source source;
     int64_t seen_ns;   /* startTime */
+    int probe_error;   /* probe_pod.h: the code of `message` */
     bool recovered;    /* was running when the kubelet started */
     bool allowed;      /* has passed admit_check_recovered */
     bool is_probe;     /* probe_pod.h */

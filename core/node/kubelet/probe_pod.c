@@ -106,6 +106,12 @@ static bool has_passed(const struct pod *p)
            cstr_eq(c->now.message, p->uid);
 }
 
+static void record_failure(struct pod *p, const struct err *err)
+{
+    node_text_set(&p->message, err->text);
+    p->probe_error = err->code;
+}
+
 static void record_exit(struct pod *p, const struct container *c)
 {
     const struct instance *run = &c->now;
@@ -114,12 +120,16 @@ static void record_exit(struct pod *p, const struct container *c)
         err_set(&err, E_AGAIN, "a container does not start: %s", run->message ? run->message : "");
     else if (run->exit_code == 0)
         err_set(&err, E_AGAIN, "a container has exited without the data from its volumes");
+    else if (run->message && run->exit_code == PROBE_LOOKUP_FAILED)
+        err_set(&err, E_NOT_FOUND, "%s", run->message);
+    else if (run->message && run->exit_code == PROBE_CONNECT_FAILED)
+        err_set(&err, E_UNAVAILABLE, "%s", run->message);
     else if (run->message)
         err_set(&err, E_AGAIN, "%s", run->message);
     else
         err_set(&err, E_AGAIN, "a container fails with exit code %d (%s)", run->exit_code,
                 run->reason);
-    node_text_set(&p->message, err.text);
+    record_failure(p, &err);
 }
 
 bool probe_pod_work(struct pod *p)
@@ -138,7 +148,7 @@ bool probe_pod_work(struct pod *p)
     } else if ((c->state == CONTAINER_PULL_FAILED || c->state == CONTAINER_CREATE_FAILED) &&
                c->waiting_message) {
         err_set(&err, E_AGAIN, "a container does not start: %s", c->waiting_message);
-        node_text_set(&p->message, err.text);
+        record_failure(p, &err);
     }
     return true;
 }
@@ -148,7 +158,7 @@ void probe_pod_warn(struct pod *p, const char *reason, const char *message)
     struct err err = {0};
     err_set(&err, E_AGAIN, "a pod does not get its %s: %s",
             cstr_eq(reason, "FailedMount") ? "volumes" : "network", message);
-    node_text_set(&p->message, err.text);
+    record_failure(p, &err);
 }
 
 static void image_removed(void *ctx, const struct runtime_result *r)
@@ -182,8 +192,9 @@ int node_probe_pod_start(struct node *n, struct err *err)
         return 0;
     if (p && (!p->is_probe || p->state >= POD_STOPPING)) /* it is replaced once it is gone */
         node_probe_pod_stop(n);
-    return err_set(err, E_AGAIN, "%s",
-                   p && p->message ? p->message : "a test container is still starting");
+    if (!p || !p->message)
+        return err_set(err, E_AGAIN, "a test container is still starting");
+    return err_set(err, p->probe_error ? p->probe_error : E_AGAIN, "%s", p->message);
 }
 
 void node_probe_pod_stop(struct node *n)

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # binary: shipped
-"""The section on Linux hosts in docs/operate/upgrade.md, from 0.3.0 and back, with members that run --role control.
+"""The section on Linux hosts in docs/operate/upgrade.md, from 0.4.0 and back, with members that run --role control.
 Needs root."""
 
 import re
@@ -12,13 +12,13 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "lib"))
 import hosts  # noqa: E402
 import incidents  # noqa: E402
 from pods import same  # noqa: E402
-from released_build import release_build  # noqa: E402
+from released_build import last_release_build  # noqa: E402
 from waiting import DEADLINE, until  # noqa: E402
 
-OLD, NEW = str(release_build("0.3.0").absolute() / "keelson"), hosts.KEELSON
+OLD, NEW = str(last_release_build().absolute() / "keelson"), hosts.KEELSON
 WITHOUT_NODE, WORKER = ("node2", "node3"), "node4"
 RAISED = "the stored format is now"
-TOO_NEW = "the store has format 4, and release 0.3.0"
+TOO_NEW = "the store has format 5, and release 0.4.0"
 
 
 def keelson(h: hosts.Hosts, *words: str) -> str:
@@ -44,7 +44,7 @@ def store(h: hosts.Hosts, name: str) -> None:
 
 
 def upgrade(h: hosts.Hosts) -> None:
-    """a cluster of 0.3.0 is backed up and upgraded"""
+    """a cluster of 0.4.0 is backed up and upgraded"""
     h.install(OLD)
     for name in WITHOUT_NODE:
         h.host(name).options += ["--role", "control"]
@@ -62,7 +62,7 @@ def upgrade(h: hosts.Hosts) -> None:
 
 def annotate(h: hosts.Hosts) -> None:
     """health has the command that the stored format waits for, also after a wrong annotation"""
-    h.kubectl("node1", "annotate", "member", *WITHOUT_NODE, "machine.keelson.dev/version=v0.4.0")
+    h.kubectl("node1", "annotate", "member", *WITHOUT_NODE, "machine.keelson.dev/version=v0.5.0")
     command = until(lambda: re.findall(r"run kubectl (annotate .*)", keelson(h, "health")))[0]
     assert not is_raised(h)
     earlier = {name: snapshots(h, name) for name in h.controls}
@@ -74,7 +74,7 @@ def annotate(h: hosts.Hosts) -> None:
 
 
 def refuse(h: hosts.Hosts) -> None:
-    """0.3.0 does not start on the data of any member"""
+    """0.4.0 does not start on the data of any member"""
     for name in h.controls:
         h.stop(name)
     h.install(OLD)
@@ -86,7 +86,7 @@ def refuse(h: hosts.Hosts) -> None:
 
 
 def go_back(h: hosts.Hosts) -> None:
-    """the backup brings back 0.3.0, and the other nodes follow"""
+    """the backup brings back 0.4.0, and the other nodes follow"""
     first = h.host("node1")
     h.inside("node1", h.binary, "restore", f"{h.dir}/cluster.backup", "--data", first.data, "--config", first.config, "--yes")
     h.start("node1")

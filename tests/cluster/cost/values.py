@@ -89,6 +89,8 @@ BACKEND = {"service": {"name": "web", "port": {"number": 80}}}
 OPAQUE = {"opaque": {"driver": "it.example.com", "parameters": {"a": "<i>"}}}
 TYPES = {
     "OwnerReference": {"apiVersion": "example.com/v1"},
+    "NodeTrial": {"subject": "release"},
+    "NodeTrialVerdict": {"sequence": 1},
     "ManagedFieldsEntry": {"manager": "n<i>", "operation": "Apply", "apiVersion": "v1", "fieldsType": "FieldsV1",
                            "fieldsV1": {"f:metadata": {"f:labels": {"f:n<i>": {}}}}},
     "(Ephemeral)?Container": {"image": "absent", "imagePullPolicy": "Never"},

@@ -121,7 +121,7 @@ def staging_then_backup_then_control_plane_then_workers(c: Control) -> None:
     wait_status(c, "Progressing", "staging the release on d; d: connection refused", z="Staged", a="Staged", b="Staged", c="Staged")
     expect(cordoned(c) == {"d"} and not upgrade_backups(c), "something began before all had staged")
     request = request_of(c, "d")
-    expect((request["image"], request["trialSeconds"], request["storedFormat"]) == ("example.com/keelson:new", 90, 4), request)
+    expect((request["image"], request["trialSeconds"], request["storedFormat"]) == ("example.com/keelson:new", 90, 5), request)
     stage(c, "d")
     report(c, "z", "Trial")
     status = wait_status(c, "Progressing", "z: checking its health", z="Trial", a="Staged")

@@ -117,6 +117,8 @@ def host_status(h: Cluster) -> None:
     same(f"Keelson {status['version']}", node["status"]["nodeInfo"]["osImage"])
     same(status["hardware"]["cpu"]["threads"], os.sysconf("SC_NPROCESSORS_ONLN"))
     expect(status["hardware"]["memoryBytes"] > 1 << 27, status["hardware"])
+    previous, newest = sorted(int(name[len("format-"):]) for name in os.listdir(h.host("node4").data) if name.startswith("format-"))
+    same(previous, newest - 1)  # for a worker that goes back to the previous release
     table = h.k("get", "nodemachines", "node4")
     expect(re.search(r"NAME +VERSION +PLATFORM +CPUS .*\nnode4 +\S+ +host +\d+ +[\d.]+[MG]i +(Not)?Synced ", table), table)
 
@@ -155,6 +157,10 @@ def node_permissions(h: Cluster) -> None:
     h.refused("single owner", "create", "--raw", MACHINES, "-f", "-", *me, input=machine("worker", "another"))
     h.refused("cannot set the spec", "create", "--raw", MACHINES, "-f", "-", *me,
               input=machine("worker", h.uid("worker"), spec={"release": {"version": "9"}}))
+    verdict = '{"spec":{"trial":{"subject":"release","request":"u","verdict":{"sequence":1,"passed":true}}}}'
+    h.refused("Forbidden", "patch", "nodemachine", "worker", "--type=merge", "-p", verdict, *me)
+    h.k("patch", "nodemachine", "worker", "--subresource=status", "--type=merge", "-p", verdict, *me)
+    expect("trial" not in h.get("nodemachine", "worker")["spec"], "a node has written its own verdict")
     h.k("patch", "nodemachine", "worker", "--subresource=status", *patch, *me)
     got = h.get("nodemachine", "worker")
     same((got["status"]["version"], got["metadata"].get("labels")), ("9", None))
@@ -176,6 +182,7 @@ def user_permissions(h: Cluster) -> None:
     edit = ("patch", "nodemachine", "worker", "--type=merge", "-p")
     h.k(*edit, '{"metadata":{"labels":{"a":"b"}}}', "--as=editor")
     h.refused("nodemachines/release", *edit, '{"spec":{"release":{"version":"9.0.0","request":"x"}}}', "--as=editor")
+    h.refused("nodemachines/trial", *edit, '{"spec":{"trial":{"subject":"release","request":"x"}}}', "--as=editor")
     h.refused("only by the subresources", *edit, '{"spec":{"power":{"action":"Reboot"}}}')
     expect("power" not in h.get("nodemachine", "worker")["spec"], "a dry run or a refused request was stored")
     expect("Requested" not in events(h), "a dry run has left an event")

@@ -293,7 +293,7 @@ def no_process_keeps_the_disk_key_once_the_format_has_risen(c: Node) -> None:
     def holders() -> list[str]:
         return [role for role, pid in c.roles().items() if role in ("keys", "control", "node") and
                 any("disk-key" in os.path.realpath(fd) for fd in glob.glob(f"/proc/{pid}/fd/*"))]
-    until(lambda: "this node now writes stored format 4" in Path(c.data, "log").read_text(errors="replace"))
+    until(lambda: "this node now writes stored format 5" in Path(c.data, "log").read_text(errors="replace"))
     expect(not holders(), holders())
 
 

@@ -56,32 +56,31 @@ const char *api_status(const char *part, const char *member)
                : "";
 }
 
-static void annotate(const char *key, const struct json *value)
+static void store_in_spec(const char *path, struct json *value)
 {
-    CLEANUP_BUF struct buf text;
     struct json *root = api_get("nodemachines", NULL);
-    buf_init(&text, TEXT_BYTES);
-    json_write(&text, value);
-    json_set_str(api_arena(),
-                 json_object_at(api_arena(), json_get(root, "metadata"), "annotations"), key,
-                 buf_str(&text));
+    json_set_path(api_arena(), json_object_at(api_arena(), root, "spec"), path, value);
     api_put("nodemachines", root);
 }
 
 void api_store_baseline(void)
 {
-    annotate(TRIAL_BASELINE,
-             tree("{'subject':'release','request':'%d','workloads':[{'name':'" WORKLOAD "'}]}",
-                  world.requests));
+    store_in_spec("trial",
+                  tree("{'subject':'release','request':'%d','workloads':[{'name':'" WORKLOAD "'}]}",
+                       world.requests));
 }
 
 void controllers_renew_verdict(void)
 {
-    if (!str_starts(str_of(api_status("release", "message")), STR(TRIAL_AWAITS_WORKLOADS)))
+    if (!cstr_eq(api_status("release", "phase"), "Trial"))
+        return;
+    const struct json *root = api_get("nodemachines", NULL);
+    if (!trial_awaits_workloads(root, trial_of(api_arena(), root)))
         return;
     const bool ready = condition_is_true(api_get("pods", WORKLOAD), "Ready");
-    annotate(TRIAL_VERDICT, tree("{'request':'%d','sequence':%d,'failure':'%s'}", world.requests,
-                                 world.revision, ready ? "" : WORKLOAD " is not ready"));
+    store_in_spec("trial.verdict",
+                  tree("{'sequence':%d,'passed':%s,'message':'%s'}", world.revision,
+                       ready ? "true" : "false", ready ? "" : WORKLOAD " is not ready"));
 }
 
 struct json *controllers_layers(void)

@@ -1,9 +1,12 @@
 /* What the owner does, and what must come of it. See struct scenario. */
 #include <stdlib.h>
 
+#include "kube/machine_api/trial.h"
+#include "kube/machine_api/trial_old_form.h"
 #include "lib/codec/backup_partition.h"
 #include "lib/port/disk_layout.h"
 #include "machine/config/config_sources.h"
+#include "tests/sim/boot/api.h"
 #include "tests/sim/boot/process.h"
 
 static bool is_ready(void)
@@ -93,6 +96,9 @@ static void check_rolled_back(void)
 {
     REQUIRE(cstr_eq(running_version, OLD_VERSION), "the new release runs after its rollback");
     check_cause("release");
+    const struct json *status = json_path(api_get("nodemachines", NULL), "status.release");
+    REQUIRE(trial_reason_of(status) == trial_old_form_reason(status),
+            "the rollback's reason and message disagree");
 }
 
 static void request_configuration(void)

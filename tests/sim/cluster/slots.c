@@ -197,8 +197,10 @@ static int perform(struct machine *m, struct appliance_call *call, struct err *e
         d->reboots = d->erases = true;
         return 0;
     default:
-        if (check[0])
+        if (check[0]) {
             note(d, "check", check);
+            note(d, "checkReason", json_path_cstr(call->arguments, "checkReason"));
+        }
         return 0;
     }
 }

@@ -98,6 +98,8 @@ static void workload_crashes(void)
     rollout_expect_expiry(NODE1, begin_trial_that_breaks_shop(), "typo",
                           "waiting for workloads: Deployment default/shop .*trial-exempt=true");
     WITHIN(5, matches(events_of("typo"), "Deployment default/shop"));
+    EXPECT(equals(rollout_field(NODE1, "reason"), "WorkloadNotReady"));
+    WITHIN(5, lacks(field(node_machine_path(NODE1), "spec"), "workloads"));
 }
 
 static void workload_exempted(void)
@@ -105,6 +107,8 @@ static void workload_exempted(void)
     begin_trial_that_breaks_shop();
     task_sleep(60 * SECOND);
     EXPECT(rollout_is("typo", "Progressing", "Deployment default/shop"));
+    EXPECT(matches(field(node_machine_path(NODE1), "spec.trial.verdict.message"), "default/shop"));
+    EXPECT(lacks(field(node_machine_path(NODE1), "metadata"), "trial-"));
     EXPECT(owner_patch(
         APPS_API "/deployments/shop",
         "{\"metadata\":{\"annotations\":{\"machine.keelson.dev/trial-exempt\":\"true\"}}}"));

@@ -1,7 +1,6 @@
 /* Configuration trials that fail because of the node: its processes, addresses or network. */
 #include <signal.h>
 
-#include "lib/port/probe_image.h"
 #include "tests/sim/scenarios/rollout.h"
 
 #define VIP_ELSEWHERE "config: {network: {virtual_ip: 198.51.100.7}}"
@@ -54,7 +53,7 @@ static void probe_fails(void)
     const int64_t began_ns = rollout_begin_trial(
         WORKER, "dns",
         "config: {dns: {rewrites: [{from: kubernetes.default.svc.cluster.local, to: gone.test}]}}");
-    containers_fail_probes(WORKER->id, PROBE_LOOKUP_FAILED "kubernetes.default");
+    containers_fail_probes(WORKER->id, "a pod cannot look up kubernetes.default");
     rollout_expect_expiry(WORKER, began_ns, "dns", "a pod cannot look up");
     containers_fail_probes(WORKER->id, NULL);
 

@@ -112,11 +112,9 @@ static void deleted_by_force(void)
     WITHIN(15, upgrading_cordoned("") ?: upgrading_left_no_request());
 }
 
-static const char *trial_annotation(const char *name)
+static const char *worker_field(const char *path)
 {
-    const struct json *machine = fetch(MACHINE_API "/nodemachines/node4");
-    return json_cstr(json_get(json_path(machine, "metadata.annotations"),
-                              sim_text("machine.keelson.dev/trial-%s", name)));
+    return field(MACHINE_API "/nodemachines/node4", path);
 }
 
 /* A node is uncordoned for its workloads, and rolls back if they are not ready in time. */
@@ -131,22 +129,23 @@ static void await_workloads(bool deleted)
     upgrading_create("it", NEW_RELEASE, ONLY_WORKERS "trialSeconds: 60");
     WITHIN(STAGING_S + NODE_S,
            upgrading_is("it", "Progressing", "a container fails", "node4=Trial"));
-    EXPECT(upgrading_cordoned("node4") ?: matches(trial_annotation("baseline"), "workloads.*\"db"));
+    EXPECT(upgrading_cordoned("node4") ?: matches(worker_field("spec.trial.workloads"), "\"db"));
     if (deleted)
         EXPECT(owner_delete(IT));
     else
         upgrading_change("it", "{\"paused\":true}");
     upgrading_hold(WORKER, false);
-    WITHIN(60, matches(trial_annotation("verdict"), "default/db"));
+    WITHIN(60, matches(worker_field("spec.trial.verdict.message"), "default/db"));
     WITHIN(2, upgrading_cordoned(""));
     if (deleted) {
         WITHIN(60 + NODE_S, owner_is_gone(IT));
     } else {
         WITHIN(60 + NODE_S, upgrading_is("it", "Failed", "default/db.*trial-exempt=true", ""));
         WITHIN(5, matches(events_of("it"), "NodeRolledBack [^\n]*default/db"));
+        EXPECT(matches(worker_field("status.release.reason"), "^WorkloadNotReady"));
     }
     EXPECT(equals(slots_version(WORKER), OLD_RELEASE));
-    WITHIN(15, equals(trial_annotation("baseline"), "") ?: equals(trial_annotation("verdict"), ""));
+    WITHIN(15, lacks(worker_field("spec"), "\"trial\""));
 }
 
 static void paused_on_trial(void)

@@ -150,7 +150,8 @@ const struct default_role default_roles_controllers[] = {
          "update|core|persistentvolumes\n" EVENTS),
     ROLE("configuration-controller",
          "patch|machine.keelson.dev|nodeconfigurations nodemachines\n"
-         "update|machine.keelson.dev|nodeconfigurations/status nodemachines/configuration\n" EVENTS),
+         "update|machine.keelson.dev|nodeconfigurations/status nodemachines/configuration "
+         "nodemachines/trial\n" EVENTS),
     ROLE("member-controller",
          "create delete get list patch watch|machine.keelson.dev|members\n"
          "patch update|machine.keelson.dev|members/status\n"
@@ -184,7 +185,7 @@ const struct default_role default_roles_controllers[] = {
          "create|gateway.networking.k8s.io|gatewayclasses\nupdate|gateway.networking.k8s.io|*/status\n" EVENTS),
     ROLE("revocation-controller", "patch|machine.keelson.dev|nodemachines\n"),
     ROLE("upgrade-controller",
-         "update|machine.keelson.dev|upgrades upgrades/status nodemachines/release\n"
+         "update|machine.keelson.dev|upgrades upgrades/status nodemachines/release nodemachines/trial\n"
          "patch|machine.keelson.dev|nodemachines\ncreate delete|machine.keelson.dev|backups\n"
          "patch|core|nodes\ncreate|core|pods/eviction\n" EVENTS),
     /* Ours: scaling by the clock. */

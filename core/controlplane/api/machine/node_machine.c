@@ -9,8 +9,11 @@
 #include "controlplane/api/machine/firewall.h"
 #include "controlplane/api/machine/lock.h"
 #include "controlplane/api/machine/machine.h"
+#include "controlplane/api/server.h"
 #include "controlplane/api/status.h"
+#include "controlplane/store/format.h"
 #include "kube/machine_api/machine_power.h"
+#include "lib/release/format_gate.h"
 
 static bool may_change(struct write *w, const char *member, const char *name)
 {
@@ -69,9 +72,29 @@ static void check_lengths(struct write *w)
     }
 }
 
+static void check_trial(struct write *w)
+{
+    static const char *const subjects[] = {"configuration", "release", NULL};
+    const struct json *trial = json_path(w->object, "spec.trial");
+    const struct field *f = FIELD(NULL, "spec.trial");
+    if (!trial)
+        return;
+    if (!format_allows(store_format(w->api->store), GATE_TYPED_TRIALS))
+        field_forbidden(
+            &w->errors, f,
+            "control plane nodes may still run release 0.4.0; finish the upgrade first");
+    field_check_enum(&w->errors, FIELD(f, "subject"), json_get(trial, "subject"), subjects);
+    if (!json_path_str(trial, "request").n)
+        field_required(&w->errors, FIELD(f, "request"), "");
+    if (json_get(trial, "verdict") && json_path_i64(trial, "verdict.sequence", 0) < 1)
+        field_invalid_int(&w->errors, FIELD(f, "verdict.sequence"),
+                          json_path_i64(trial, "verdict.sequence", 0), "must be at least 1");
+}
+
 static int commit(struct write *w)
 {
     check_lengths(w);
+    check_trial(w);
     const struct json *spec = json_get(w->object, "spec"), *old = json_get(w->old, "spec");
     int rc = check_differences(w, spec, old);
     rc = rc ? rc : check_differences(w, old, spec);
@@ -81,7 +104,7 @@ static int commit(struct write *w)
 
 /* A node that accepts a request too late learns so here: its own clock may be wrong. A request
  * that has ended stays so, or the node could take the maintenance lock with it. */
-static void prepare_update(struct write *w)
+static void expire_power_request(struct write *w)
 {
     const int64_t now_ms = w->now_us / 1000;
     struct json *power = json_path(w->object, "status.power");
@@ -95,6 +118,16 @@ static void prepare_update(struct write *w)
     }
     json_set_cstr(w->a, power, "phase", "Expired");
     json_set_cstr(w->a, power, "message", "the node did not receive the request in time");
+}
+
+static void prepare_update(struct write *w)
+{
+    expire_power_request(w);
+    /* Nodes do not know the cluster's format, so these are dropped, as an older server does. */
+    if (!format_allows(store_format(w->api->store), GATE_TYPED_TRIALS)) {
+        json_remove(json_path(w->object, "status.release"), "reason");
+        json_remove(json_path(w->object, "status.configuration"), "reason");
+    }
 }
 
 const struct kind kind_node_machine = {

@@ -83,10 +83,10 @@ static const char *describe_failure(struct arena *a, const struct configuration_
     if (!outcome)
         return arena_printf(a, "%s has not reported the end of its trial; check that node",
                             n->name);
-    const char *reason = node_message(a, n);
+    const struct json *status = json_path(n->machine, "status.configuration");
     return arena_printf(a, "%s %s the change%s%s", n->name,
-                        cstr_eq(outcome, "Refused") ? "refused" : "reverted", reason,
-                        trial_remedy(reason));
+                        cstr_eq(outcome, "Refused") ? "refused" : "reverted", node_message(a, n),
+                        trial_remedy(trial_reason_of(status)));
 }
 
 static const char *describe_wait(struct arena *a, const struct configuration_node *n,

@@ -83,23 +83,21 @@ bool trial_add_baseline(struct ctl *ctl, struct plan *p, const struct trial_chan
 {
     struct arena *a = plan_arena(p);
     const struct json *node = object_json(change->node, a);
+    const struct json *machine = object_json(change->machine, a);
     struct json *baseline = json_new(a, JSON_OBJECT);
     struct node_workloads all;
     json_set_cstr(a, baseline, "subject", change->subject);
     json_set_cstr(a, baseline, "request", change->request);
     json_set_cstr(a, baseline, "time", change->time);
     json_set_bool(a, baseline, "verdictRequired", all_leaders_judge(ctl, change->node->name));
-    json_set(a, baseline, "node",
-             health_node_baseline(a, node, json_get(object_json(change->machine, a), "status")));
+    json_set(a, baseline, "node", health_node_baseline(a, node, json_get(machine, "status")));
     node_workloads_init(&all, ctl, p, change->node->name);
     add_workloads(&all, node, json_array_at(a, baseline, "workloads"));
     node_workloads_done(&all);
-    CLEANUP_FREE char *text = !all.incomplete && !a->failed ? ctl_text(baseline) : NULL;
-    if (!text) {
+    trial_add_to_patch(a, machine, baseline, ctl_format(ctl), patch);
+    if (all.incomplete || a->failed) {
         plan_requeue(p, CACHE_WAIT_MS);
         return false;
     }
-    struct json *meta = json_object_at(a, patch, "metadata");
-    json_set_cstr(a, json_object_at(a, meta, "annotations"), TRIAL_BASELINE, text);
     return true;
 }

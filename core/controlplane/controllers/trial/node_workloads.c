@@ -251,8 +251,8 @@ static bool count_replacement(void *ctx, struct object *o)
     const struct str node = json_path_str(pod, "spec.nodeName");
     const int64_t created_ms = time_text_ms(json_path_str(pod, "metadata.creationTimestamp"), 0);
     if (!c->pods.unready && node.n && health_pod_is_active(pod) && !health_pod_is_ready(pod))
-        c->pods.unready = arena_printf(plan_arena(c->all->plan), "%s" TRIAL_ON_NODE "%s %s",
-                                       o->name, node.p, describe_pod(&c->all->scratch, pod));
+        c->pods.unready = arena_printf(plan_arena(c->all->plan), "%s on the node %s %s", o->name,
+                                       node.p, describe_pod(&c->all->scratch, pod));
     c->pods.scheduled += node.n && health_pod_is_active(pod);
     c->pods.replacements +=
         health_pod_is_ready(pod) && !str_is(node, c->node) && created_ms >= c->drain_start_ms;

@@ -7,7 +7,6 @@
 
 #define TRIAL_EXEMPT    "machine.keelson.dev/trial-exempt"
 #define TRIAL_COMPONENT "trial-controller"
-#define TRIAL_ON_NODE   " on the node "
 
 struct node_workload {
     struct node_workload *next;

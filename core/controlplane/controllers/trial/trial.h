@@ -5,7 +5,7 @@
 #include "controlplane/controllers/ctl_int.h"
 #include "kube/machine_api/trial.h"
 
-/* The controller that writes verdicts, and removes the annotations after a trial. */
+/* The controller that writes verdicts, and removes a trial that has ended. */
 ctl_start_fn trial_start;
 
 struct trial_change {
@@ -19,7 +19,8 @@ struct trial_change {
 bool trial_add_baseline(struct ctl *ctl, struct plan *p, const struct trial_change *change,
                         struct json *patch) MUST_CHECK;
 
-/* What to append to a node's reason for undoing a change: the remedy if a workload caused it. */
-const char *trial_remedy(const char *reason);
+/* What to append to the message of a node that has undone a change: the remedy if a workload caused
+ * that. */
+const char *trial_remedy(enum trial_reason reason);
 
 #endif

@@ -5,6 +5,7 @@
  */
 #include "controlplane/controllers/trial/node_workloads.h"
 #include "controlplane/controllers/upgrade/upgrade.h"
+#include "kube/machine_api/trial_old_form.h"
 #include "lib/codec/time.h"
 
 #define MACHINES_PATH "/apis/machine.keelson.dev/v1alpha1/nodemachines"
@@ -21,13 +22,19 @@ struct trial_controller {
 };
 
 struct observation {
-    uint64_t baseline_hash;
+    uint64_t attempt; /* a hash of the trial's request and time */
     int64_t written_ms;
+    size_t count;
     struct observed_workload {
         bool recovered;
         uint32_t runs;
         int64_t since_ms;
     } workloads[]; /* in the order of the baseline */
+};
+
+struct failure {
+    const char *message; /* NULL: all workloads pass */
+    bool elsewhere;      /* it is that of a pod on another node */
 };
 
 struct comparison {
@@ -36,8 +43,8 @@ struct comparison {
     int64_t now_ms, observation_max_ms, drain_start_ms;
     struct cache *nodes;
     const struct json *drained_node; /* NULL in a configuration trial */
-    const char *failure;             /* or NULL */
-    int64_t rank;                    /* of that failure */
+    struct failure failure;
+    int64_t rank; /* of that failure */
 };
 
 static struct str annotation(const struct json *object, const char *name)
@@ -45,27 +52,35 @@ static struct str annotation(const struct json *object, const char *name)
     return json_str(json_get(json_path(object, "metadata.annotations"), name));
 }
 
-static const char *describe_failure(struct comparison *c, const struct node_workload *w)
+static struct failure describe_failure(struct comparison *c, const struct node_workload *w)
 {
     struct arena *a = c->arena;
     const struct str kind = json_path_str(w->reference, "kind");
     const char *pod = w->unready_pod;
-    if (str_is(kind, "Pod"))
-        return arena_printf(a, "%s %s", w->name, w->state.evicted ? "was evicted" : "is not ready");
-    if (!pod && c->drained_node && !str_is(kind, "DaemonSet"))
+    struct failure f = {0};
+    if (str_is(kind, "Pod")) {
+        f.message =
+            arena_printf(a, "%s %s", w->name, w->state.evicted ? "was evicted" : "is not ready");
+        return f;
+    }
+    if (!pod && c->drained_node && !str_is(kind, "DaemonSet")) {
         pod = node_workload_count_pods(&c->all, w, "", c->drain_start_ms).unready;
+        f.elsewhere = pod != NULL;
+    }
     if (pod)
-        return arena_printf(a, "%s is not ready: its pod %s", w->name, pod);
-    return arena_printf(a, "%s is not ready: it has %lld of %lld pods", w->name,
-                        (long long)w->state.cluster.ready, (long long)w->state.cluster.desired);
+        f.message = arena_printf(a, "%s is not ready: its pod %s", w->name, pod);
+    else
+        f.message =
+            arena_printf(a, "%s is not ready: it has %lld of %lld pods", w->name,
+                         (long long)w->state.cluster.ready, (long long)w->state.cluster.desired);
+    return f;
 }
 
-const char *trial_remedy(const char *reason)
+const char *trial_remedy(enum trial_reason reason)
 {
-    const char *failure = strstr(reason, TRIAL_AWAITS_WORKLOADS ": ");
-    if (failure && strstr(failure, TRIAL_ON_NODE))
+    if (reason == TRIAL_REASON_WORKLOAD_NOT_READY_ELSEWHERE)
         return ". If that node already runs the new release, run `keelson upgrade rollback`" REMEDY;
-    return failure ? REMEDY : "";
+    return reason == TRIAL_REASON_WORKLOAD_NOT_READY ? REMEDY : "";
 }
 
 static bool find_cordon(void *ctx, struct object *node)
@@ -118,105 +133,113 @@ static void compare_workload(struct comparison *c, const struct json *entry,
         needed_s = c->observation_max_ms / 1000;
     const int64_t rank = recovered ? seen->since_ms : INT64_MAX;
     if ((recovered && c->now_ms - seen->since_ms >= needed_s * 1000) ||
-        (c->failure && rank <= c->rank))
+        (c->failure.message && rank <= c->rank))
         return;
     c->rank = rank;
-    c->failure = recovered ? arena_printf(c->arena, "%s has not stayed ready for %lld s", w->name,
-                                          (long long)needed_s)
-                           : describe_failure(c, w);
+    if (recovered)
+        c->failure =
+            (struct failure){.message = arena_printf(c->arena, "%s has not stayed ready for %lld s",
+                                                     w->name, (long long)needed_s)};
+    else
+        c->failure = describe_failure(c, w);
 }
 
-/* "" if all workloads pass. */
-static const char *find_failure(struct trial_controller *t, struct plan *p, struct observation *o,
-                                const struct json *machine, const struct json *baseline)
+static struct failure find_failure(struct trial_controller *t, struct plan *p,
+                                   struct observation *o, const struct json *machine,
+                                   const struct json *trial)
 {
     const char *name = json_path_cstr(machine, "metadata.name");
     const struct object *stored = cache_get(t->nodes, "", name);
     const struct json *node = stored ? object_json(stored, plan_arena(p)) : NULL;
-    const bool drained = str_is(json_path_str(baseline, "subject"), "release");
-    const int64_t share_ms = trial_length_ms(machine, baseline) / 4;
+    const bool drained = str_is(json_path_str(trial, "subject"), "release");
+    const int64_t share_ms = trial_length_ms(machine, trial) / 4;
     struct comparison c = {
         .arena = plan_arena(p),
         .now_ms = loop_now_ms(t->unit.client.loop),
         .observation_max_ms = share_ms < OBSERVATION_MAX_MS ? share_ms : OBSERVATION_MAX_MS,
-        .drain_start_ms = time_text_ms(json_path_str(baseline, "time"), INT64_MAX),
+        .drain_start_ms = time_text_ms(json_path_str(trial, "time"), INT64_MAX),
         .nodes = t->nodes,
         .drained_node = drained ? node : NULL,
     };
     struct observed_workload *seen = o->workloads;
     if (drained && annotation(node, UPGRADE_CORDON).n)
-        return "the node is still cordoned";
+        return (struct failure){.message = "the node is still cordoned"};
     node_workloads_init(&c.all, t->unit.ctl, p, name);
-    for (const struct json *e = json_first(json_get(baseline, "workloads")); e && !c.all.incomplete;
+    for (const struct json *e = json_first(json_get(trial, "workloads")); e && !c.all.incomplete;
          e = e->next)
         compare_workload(&c, e, seen++);
     if (c.all.incomplete)
-        c.failure = "the leader has not listed them yet";
+        c.failure = (struct failure){.message = "the leader has not listed them yet"};
     node_workloads_done(&c.all);
-    return c.failure ? c.failure : "";
+    return c.failure;
 }
 
 /* NULL: out of memory. */
 static struct observation *observation_of(struct trial_controller *t, const struct json *machine,
-                                          const struct json *baseline)
+                                          const struct json *trial)
 {
     const struct str name = json_path_str(machine, "metadata.name");
-    const uint64_t hash = str_hash(annotation(machine, TRIAL_BASELINE));
+    const uint64_t attempt =
+        str_hash(json_path_str(trial, "request")) * 31 + str_hash(json_path_str(trial, "time"));
+    const size_t count = json_count(json_get(trial, "workloads"));
     struct observation *o = map_get(&t->observations, name);
-    if (o && o->baseline_hash == hash)
+    if (o && o->attempt == attempt && o->count == count)
         return o;
     mem_free(map_remove(&t->observations, name));
-    o = mem_zalloc(sizeof *o + json_count(json_get(baseline, "workloads")) * sizeof *o->workloads);
+    o = mem_zalloc(sizeof *o + count * sizeof *o->workloads);
     if (!o || map_set(&t->observations, name, o, NULL) < 0) {
         mem_free(o);
         return NULL;
     }
-    o->baseline_hash = hash;
+    o->attempt = attempt;
+    o->count = count;
     return o;
 }
 
-/* verdict NULL removes it. */
-static void annotate(struct trial_controller *t, struct plan *p, const struct json *machine,
-                     const char *verdict, bool keep_baseline)
+/* Writes only a change. A trial or a verdict that is NULL is removed. */
+static void store(struct trial_controller *t, struct plan *p, const struct json *machine,
+                  const struct json *trial, struct json *verdict)
 {
     struct arena *a = plan_arena(p);
-    struct json *patch = json_new(a, JSON_OBJECT), *meta = json_object_at(a, patch, "metadata");
-    struct json *annotations = json_object_at(a, meta, "annotations");
+    struct json *patch = json_new(a, JSON_OBJECT), *wanted = trial ? json_clone(a, trial) : NULL;
     const char *path =
         arena_printf(a, MACHINES_PATH "/%s", json_path_cstr(machine, "metadata.name"));
-    json_set_str(a, meta, "resourceVersion", json_path_str(machine, "metadata.resourceVersion"));
-    json_set(a, annotations, TRIAL_VERDICT,
-             verdict ? json_new_cstr(a, verdict) : json_new(a, JSON_NULL));
-    if (!keep_baseline)
-        json_set(a, annotations, TRIAL_BASELINE, json_new(a, JSON_NULL));
-    if (path)
+    if (verdict)
+        json_set(a, wanted, "verdict", verdict);
+    else
+        json_remove(wanted, "verdict");
+    json_set_str(a, json_object_at(a, patch, "metadata"), "resourceVersion",
+                 json_path_str(machine, "metadata.resourceVersion"));
+    if (trial_add_to_patch(a, machine, wanted, ctl_format(t->unit.ctl), patch) && !a->failed)
         plan_patch(p, path, "application/merge-patch+json", patch, t->machines,
                    PLAN_TOLERATE_NOT_FOUND);
 }
 
 static int judge(struct trial_controller *t, struct plan *p, const struct json *machine,
-                 const struct json *baseline)
+                 const struct json *trial)
 {
     struct arena *a = plan_arena(p);
-    struct observation *o = observation_of(t, machine, baseline);
+    struct observation *o = observation_of(t, machine, trial);
     if (!o)
         return -E_NOMEM;
-    const struct json *old = trial_verdict_of(a, machine, baseline);
-    const char *failure = find_failure(t, p, o, machine, baseline);
+    const struct json *old = json_get(trial, "verdict");
+    const struct failure failure = find_failure(t, p, o, machine, trial);
     const int64_t now_ms = loop_now_ms(t->unit.client.loop);
+    if (a->failed)
+        return -E_NOMEM;
     plan_requeue(p, POLL_MS);
-    if (old && str_is(json_path_str(old, "failure"), failure) &&
-        now_ms - o->written_ms < trial_verdict_timeout_ms(machine, baseline) / RENEWALS_PER_TIMEOUT)
+    if (old && str_eq(json_path_str(old, "message"), str_of(failure.message)) &&
+        now_ms - o->written_ms < trial_verdict_timeout_ms(machine, trial) / RENEWALS_PER_TIMEOUT)
         return 0;
     struct json *verdict = json_new(a, JSON_OBJECT);
-    json_set_str(a, verdict, "request", json_path_str(baseline, "request"));
-    json_set_i64(a, verdict, "sequence", (uint32_t)json_path_i64(old, "sequence", 0) + 1);
-    json_set_cstr(a, verdict, "failure", failure);
-    CLEANUP_FREE char *text = a->failed ? NULL : ctl_text(verdict);
-    if (!text)
-        return -E_NOMEM;
+    json_set_i64(a, verdict, "sequence", (int64_t)(uint32_t)json_path_i64(old, "sequence", 0) + 1);
+    json_set_bool(a, verdict, "passed", !failure.message);
+    if (failure.message) {
+        json_set_cstr(a, verdict, "message", failure.message);
+        json_set_bool(a, verdict, "elsewhere", failure.elsewhere);
+    }
     o->written_ms = now_ms;
-    annotate(t, p, machine, text, true);
+    store(t, p, machine, trial, verdict);
     return 0;
 }
 
@@ -231,16 +254,14 @@ static int reconcile(void *ctx, const char *name, struct arena *a, struct plan *
     struct trial_controller *t = ctx;
     const struct object *stored = cache_get(t->machines, "", name);
     const struct json *machine = stored ? object_json(stored, a) : NULL;
-    const struct json *baseline = trial_baseline_of(a, machine);
+    const struct json *trial = trial_of(a, machine);
     int rc = 0;
-    if (trial_awaits_workloads(machine, baseline)) {
-        rc = judge(t, p, machine, baseline);
+    if (trial_awaits_workloads(machine, trial)) {
+        rc = judge(t, p, machine, trial);
     } else {
-        const bool needed = baseline && !has_ended(trial_phase(machine, baseline));
+        const bool needed = trial && !has_ended(trial_phase(machine, trial));
         mem_free(map_remove(&t->observations, str_of(name)));
-        if (annotation(machine, TRIAL_VERDICT).n ||
-            (!needed && annotation(machine, TRIAL_BASELINE).n))
-            annotate(t, p, machine, NULL, needed);
+        store(t, p, machine, needed ? trial : NULL, NULL);
     }
     return rc < 0 || a->failed ? err_set(err, E_NOMEM, "out of memory") : 0;
 }
@@ -249,7 +270,7 @@ static void machine_changed(void *unit, struct object *old, struct object *new)
 {
     struct trial_controller *t = unit;
     const struct object *o = new ? new : old;
-    if (object_mentions(o, STR(TRIAL_BASELINE)))
+    if (object_mentions(o, STR("\"trial\":")) || object_mentions(o, STR(TRIAL_OLD_BASELINE)))
         controller_enqueue(t->unit.controller, o->name);
 }
 

@@ -78,7 +78,9 @@ static void store_baseline(struct upgrade_pass *pass, const struct upgrade_node 
         .request = pass->uid,
         .time = n->start_time,
     };
-    struct json *patch = new_patch(pass->arena, n->machine_revision, TRIAL_VERDICT, NULL);
+    struct json *patch = json_new(pass->arena, JSON_OBJECT);
+    json_set_cstr(pass->arena, json_object_at(pass->arena, patch, "metadata"), "resourceVersion",
+                  n->machine_revision);
     /* A configuration trial still needs its own. */
     const unsigned held = maintenance_find(&pass->maintenance, n->name)->causes.held;
     if (!(held & MAINTENANCE_CONFIGURATION) && cstr_eq(n->spec_request, pass->uid) &&

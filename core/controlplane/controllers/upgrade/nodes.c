@@ -66,7 +66,7 @@ static void read_baseline(struct upgrade_pass *pass, struct upgrade_node *n,
 {
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
-    const struct json *baseline = trial_baseline_of(&a, machine);
+    const struct json *baseline = trial_of(&a, machine);
     pass->arena->failed |= a.failed;
     if (!baseline || !str_is(json_path_str(baseline, "request"), pass->uid))
         return;
@@ -94,6 +94,7 @@ static void read_machine(struct upgrade_pass *pass, struct upgrade_node *n,
     n->release_request = copy(pass, machine, "status.release.request");
     n->release_phase = copy(pass, machine, "status.release.phase");
     n->release_message = copy(pass, machine, "status.release.message");
+    n->release_reason = trial_reason_of(json_path(machine, "status.release"));
     read_baseline(pass, n, machine);
 }
 

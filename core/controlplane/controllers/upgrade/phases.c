@@ -74,7 +74,7 @@ static bool observe_outcome(struct upgrade_pass *pass, struct upgrade_node *n)
     else if (reports(pass, n, "RolledBack"))
         set(n, UPGRADE_ROLLED_BACK,
             upgrade_text(pass, "rolled back: %s%s", n->release_message,
-                         trial_remedy(n->release_message)));
+                         trial_remedy(n->release_reason)));
     else if (runs_release(pass, n))
         set(n, UPGRADE_UPGRADED, "");
     else
@@ -92,7 +92,7 @@ static void observe_reboot(struct upgrade_pass *pass, struct upgrade_node *n)
         set(n, UPGRADE_TIMED_OUT,
             upgrade_text(pass, "has not finished its reboot in %lld minutes: check its console",
                          (long long)limit_s / 60));
-    else if (reports(pass, n, "Trial") && strstr(n->release_message, "node is shutting down"))
+    else if (reports(pass, n, "Trial") && n->release_reason == TRIAL_REASON_SHUTTING_DOWN)
         set(n, UPGRADE_TRIAL, "rolling back: terminating its pods, then rebooting");
     else if (reports(pass, n, "Trial"))
         set(n, UPGRADE_TRIAL,

@@ -26,6 +26,7 @@
 #include "controlplane/controllers/ctl_int.h"
 #include "controlplane/controllers/nodes/maintenance.h"
 #include "controlplane/controllers/upgrade/upgrade.h"
+#include "kube/machine_api/trial_reason.h"
 
 #define UPGRADE_API       "/apis/machine.keelson.dev/v1alpha1/"
 #define UPGRADE_REQUEST   "machine.keelson.dev/upgrade-request"
@@ -78,6 +79,7 @@ struct upgrade_node {
     const char *own_request; /* the last request that this controller made */
     const char *machine_revision, *version, *spec_request;
     const char *release_request, *release_phase, *release_message;
+    enum trial_reason release_reason;
     const char
         *baseline_time; /* of the baseline for this Upgrade's trial (kube/machine_api/trial.h) */
     bool has_baseline, awaits_workloads;

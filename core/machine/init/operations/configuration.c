@@ -62,6 +62,7 @@ int operation_configuration_status_confined(struct operation_call *call, struct 
     json_set_bool(a, call->result, "addressing", sources.state == CONFIG_TRIAL_ADDRESSING);
     json_set_bool(a, call->result, "checksPods", sources.checks_pods);
     json_set_str(a, call->result, "problem", sources.problem);
+    json_set_str(a, call->result, "problemReason", sources.problem_reason);
     if (sources.needs_confirmation)
         json_set(a, call->result, "newFirewall",
                  json_clone(a, json_get(running.merge.tree, "firewall")));
@@ -172,7 +173,7 @@ int operation_configuration_try_confined(struct operation_call *call,
     if (needs_reboot(call, &running, &next))
         return 0;
     struct config_change change = config_compare(a, running.merge.tree, next.merge.tree);
-    sources.problem = STR("");
+    sources.problem = sources.problem_reason = STR("");
     sources.checks_pods = json_path_bool(call->arguments, "checksPods", false);
     const struct json *firewall = json_get(next.merge.tree, "firewall");
     sources.needs_confirmation = !json_absent(firewall) &&
@@ -190,6 +191,7 @@ int operation_configuration_check(struct operation_call *call, struct err *err)
     (void)err;
     ascii_copy(failure, sizeof failure, json_path_str(call->arguments, "failure"));
     imsg_put_cstr(call->to_supervisor, TAG_CONFIG_PROBLEM, failure);
+    imsg_put(call->to_supervisor, TAG_CONFIG_REASON, json_path_str(call->arguments, "reason"));
     return 0;
 }
 

@@ -8,16 +8,16 @@
 #include "machine/init/operations/operations.h"
 
 /* Result: {revision, sources: [{name, uid, generation}], effective, file, trial, addressing,
- * checksPods, problem, kernelArguments (kernel_arguments.h)}. `addressing`: the trial changes how
- * other machines reach this one. */
+ * checksPods, problem, problemReason, kernelArguments (kernel_arguments.h)}. `addressing`: the
+ * trial changes how other machines reach this one. */
 int operation_configuration_status(struct operation_call *call, struct err *err) MUST_CHECK;
 /* Starts a trial. Arguments: {revision, layers, trialSeconds, checksPods, kernelArguments: the
  * current ones}. If the layers need others, the result has those, and no trial starts. -E_INVALID
  * changes nothing. */
 int operation_configuration_try(struct operation_call *call, struct err *err) MUST_CHECK;
 /* The supervisor refuses this one and the next with -E_AGAIN until the processes run steadily, and
- * with -E_CONFLICT if there is no trial. Arguments: {failure}, the caller's check that is failing,
- * which becomes the reason for a revert. */
+ * with -E_CONFLICT if there is no trial. Arguments: {failure, reason}, the caller's check that is
+ * failing, which becomes the problem of a revert. */
 int operation_configuration_check(struct operation_call *call, struct err *err) MUST_CHECK;
 /* Stores the layers and the kernel arguments that are on trial. */
 int operation_configuration_confirm(struct operation_call *call, struct err *err) MUST_CHECK;

@@ -69,7 +69,8 @@ int operation_arguments_revert(struct operation_call *call, struct err *err)
     struct boot_slots b;
     int rc = boot_slots_open(&b, call->arena, call->data_dir, false, err);
     if (rc == 0)
-        rc = slots_note_check(&b.slots, json_path_str(call->arguments, "reason"), err);
+        rc = slots_note_check(&b.slots, json_path_str(call->arguments, "check"),
+                              json_path_str(call->arguments, "checkReason"), err);
     boot_slots_close(&b);
     return rc;
 }

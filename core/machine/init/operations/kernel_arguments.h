@@ -7,7 +7,7 @@
 
 /* {arguments, request, trialSeconds, checksPods, dryRun}: PID 1 then reboots into their trial. */
 int operation_arguments_try(struct operation_call *call, struct err *err) MUST_CHECK;
-/* {reason}: PID 1 then reboots without the arguments that are on trial. */
+/* {check, checkReason}: PID 1 then reboots without the arguments that are on trial. */
 int operation_arguments_revert(struct operation_call *call, struct err *err) MUST_CHECK;
 
 /* Whether this disk has ever had any. Only looks up a name. */

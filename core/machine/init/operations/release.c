@@ -60,7 +60,8 @@ static int note(struct operation_call *call, struct slots *s, struct err *err)
 {
     struct str check = json_path_str(call->arguments, "check");
     review_arguments(call, s);
-    return check.n ? slots_note_check(s, check, err) : 0;
+    return check.n ? slots_note_check(s, check, json_path_str(call->arguments, "checkReason"), err)
+                   : 0;
 }
 
 static int read_version(const struct operation_call *call, const char **ret_version,

@@ -8,8 +8,8 @@
 
 #include "machine/init/operations/operations.h"
 
-/* {check}: optional; records the health check that is failing. Also returns `accepts`, as in
- * NodeMachine, `notFound` with the cause if the boot loader has missed a good slot, and
+/* {check, checkReason}: optional; records the health check that is failing. Also returns `accepts`,
+ * as in NodeMachine, `notFound` with the cause if the boot loader has missed a good slot, and
  * `argumentsProblem` if kernel.arguments are not in effect. */
 int operation_release_status(struct operation_call *call, struct err *err) MUST_CHECK;
 /* {version, storedFormat, allowModuleLoss, layer}: verifies the release in that layer of the image

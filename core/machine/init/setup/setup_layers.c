@@ -136,5 +136,6 @@ int setup_config_revert(struct setup *s, struct err *err)
         (rc = config_sources_resolve(&a, &sources, &resolved, err)) < 0)
         return rc;
     sources.problem = str_of(s->in.reason);
+    sources.problem_reason = str_of(s->in.name);
     return setup_put_configuration(s->result, &sources, resolved.config, err);
 }

@@ -3,6 +3,7 @@
 
 #include <signal.h>
 
+#include "lib/port/probe_image.h"
 #include "lib/port/volume_copy_call.h"
 #include "tests/sim/world/world.h"
 
@@ -59,7 +60,7 @@ static void start(int machine, struct fake_container *c)
     c->state = RUNTIME_RUNNING;
     c->exit.started_ns = world_realtime_ns(machine);
     c->ready_ns = sim.now_ns + c->program.ready_ms * MS;
-    c->exit.code = c->program.failure != NULL;
+    c->exit.code = c->program.failure ? PROBE_LOOKUP_FAILED : 0;
     c->exit_ns = c->program.exit_ms ? sim.now_ns + c->program.exit_ms * MS : NEVER;
 }
 

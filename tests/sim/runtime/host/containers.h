@@ -20,7 +20,8 @@ long containers_call(int machine, int operation, void *argument); /* for world_o
 struct fake_container *containers_next(int machine, const struct fake_container *previous);
 const struct pod_table *containers_table(int machine);
 
-/* Probe pods that are created from now on fail with this message; NULL: they pass again. */
+/* Probe pods that are created from now on fail to look up the API, with this message; NULL: they
+ * pass again. */
 void containers_fail_probes(int machine, const char *message);
 void containers_crash(struct fake_container *c); /* it exits with status 1 */
 void containers_open_key(int machine);           /* of encrypted volumes; creates it if need be */

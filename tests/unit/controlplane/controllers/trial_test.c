@@ -1,4 +1,5 @@
-/* The baseline of the node n, and the verdict on its workloads. */
+/* The baseline of the node n, and the verdict on its workloads. Each test runs with spec.trial, and
+ * with a worker of release 0.4.0, which needs annotations. */
 #include "objects_fixture.h"
 
 #include "controlplane/controllers/objects/graph.h"
@@ -31,8 +32,10 @@ static struct graph_listener listener;
 static struct ctl_unit *recorder;
 static struct cache *nodes, *machines;
 static struct arena arena;
-static struct json *annotations; /* of the NodeMachine */
-static const char *phase, *message;
+static struct json *machine;
+static bool old_form;
+
+static void merge(struct json *target, const struct json *patch);
 
 static int record(void *ctx, const char *key, struct arena *a, struct plan *p, struct err *err)
 {
@@ -42,7 +45,7 @@ static int record(void *ctx, const char *key, struct arena *a, struct plan *p, s
     (void)ctx;
     (void)err;
     assert_true(trial_add_baseline(&f.ctl, p, &change, patch));
-    annotations = json_clone(&arena, json_path(patch, "metadata.annotations"));
+    merge(machine, patch);
     return 0;
 }
 
@@ -71,17 +74,28 @@ static int start(struct ctl *ctl)
 
 static void send_machine(void)
 {
-    CLEANUP_FREE char *text = ctl_text(annotations);
-    objects_send(&f, MACHINES, "MODIFIED",
-                 "{'metadata':{'name':'n','annotations':%s},'spec':{'release':{'request':'u'}},"
-                 "'status':{'release':{'request':'u','phase':'%s','message':'%s'}}}",
-                 text, phase, message);
+    CLEANUP_FREE char *text = ctl_text(machine);
+    objects_send(&f, MACHINES, "MODIFIED", "%s", text);
 }
 
-static void report(const char *new_phase, const char *new_message)
+/* RFC 7386 */
+static void merge(struct json *target, const struct json *patch)
 {
-    phase = new_phase;
-    message = new_message;
+    for (const struct json *m = json_first(patch); m; m = m->next)
+        if (json_absent(m))
+            json_remove_key(target, m->key);
+        else if (json_is(m, JSON_OBJECT))
+            merge(json_object_at(&arena, target, m->key.p), m);
+        else
+            json_set_key(&arena, target, m->key, json_clone(&arena, m));
+}
+
+/* Each form has only what it needs. */
+static void report(const char *phase, const char *reason, const char *message)
+{
+    struct json *status = json_path(machine, "status.release");
+    json_set_cstr(&arena, status, "phase", phase);
+    json_set_cstr(&arena, status, old_form ? "message" : "reason", old_form ? message : reason);
     send_machine();
 }
 
@@ -111,10 +125,11 @@ static void remove_object(const char *path, const char *name)
     objects_send(&f, path, "DELETED", "{'metadata':{'namespace':'d','name':'%s'}}", name);
 }
 
-static struct json *decoded(const char *annotation)
+static const struct json *stored_trial(void)
 {
-    const struct str text = json_str(json_get(annotations, annotation));
-    return text.n ? ctl_tree(&arena, text.p) : NULL;
+    assert_null(old_form ? json_path(machine, "spec.trial")
+                         : json_first(json_path(machine, "metadata.annotations")));
+    return trial_of(&arena, machine);
 }
 
 /* Returns the number of its workloads. */
@@ -123,23 +138,18 @@ static size_t take_baseline(void)
     objects_wait(&f, 0);
     controller_enqueue(recorder->controller, "n");
     objects_wait(&f, 1);
-    return json_count(json_get(decoded(TRIAL_BASELINE), "workloads"));
+    return json_count(json_get(stored_trial(), "workloads"));
 }
 
 static void begin_trial(size_t workloads)
 {
     assert_int_equal(take_baseline(), workloads);
-    report("Trial", TRIAL_AWAITS_WORKLOADS);
+    report("Trial", "AwaitingVerdict", "waiting for workloads");
 }
 
 static void apply_patch(struct script_call *c)
 {
-    const struct json *patch = json_path(ctl_tree(&arena, c->body), "metadata.annotations");
-    for (const struct json *m = json_first(patch); m; m = m->next) {
-        json_remove(annotations, m->key.p);
-        if (!json_absent(m))
-            json_set_str(&arena, annotations, m->key.p, json_str(m));
-    }
+    merge(machine, ctl_tree(&arena, c->body));
     send_machine();
     script_answer(c, 200, "{}");
 }
@@ -152,16 +162,30 @@ static const char *verdict_after(int seconds)
         if (c)
             apply_patch(c);
     }
-    return decoded(TRIAL_VERDICT) ? json_path_cstr(decoded(TRIAL_VERDICT), "failure") : "none";
+    const struct json *verdict = json_get(stored_trial(), "verdict");
+    if (!verdict)
+        return "none";
+    assert_int_equal(json_path_bool(verdict, "passed", false),
+                     !json_path_str(verdict, "message").n);
+    return json_path_cstr(verdict, "message");
+}
+
+static void set_version(const char *version)
+{
+    json_set_path(&arena, machine, "status.version", json_new_cstr(&arena, version));
 }
 
 static int setup(void **state)
 {
     (void)state;
     arena_init(&arena, 1 << 24);
-    annotations = json_new(&arena, JSON_OBJECT);
+    machine = ctl_tree(&arena, "{\"metadata\":{\"name\":\"n\"}}");
+    json_set_path(&arena, machine, "spec.release.request", json_new_cstr(&arena, "u"));
+    json_set_path(&arena, machine, "spec.release.version", json_new_cstr(&arena, "0.5.1"));
+    json_set_path(&arena, machine, "status.release.request", json_new_cstr(&arena, "u"));
+    set_version(old_form ? "0.4.0" : "0.5.0");
     objects_begin(&f, start);
-    report("Staged", "");
+    report("Staged", "", "");
     node("", "");
     return 0;
 }
@@ -193,13 +217,13 @@ static void a_crash_loop_never_passes(void **state)
     pod("web-1-a", OF_WEB, HERE, RUN("3"));
     assert_string_equal(verdict_after(15), "Deployment d/web has not stayed ready for 20 s");
     assert_string_equal(verdict_after(7), "");
-    assert_in_range(json_path_i64(decoded(TRIAL_VERDICT), "sequence", 0), 7, 12);
-    report("Trial", "the node has MemoryPressure");
+    assert_in_range(json_path_i64(stored_trial(), "verdict.sequence", 0), 7, 12);
+    report("Trial", "Other", "the node has MemoryPressure");
     assert_string_equal(verdict_after(1), "none");
-    assert_non_null(decoded(TRIAL_BASELINE));
-    report("RolledBack", "");
+    assert_non_null(stored_trial());
+    report("RolledBack", "", "");
     verdict_after(1);
-    assert_null(decoded(TRIAL_BASELINE));
+    assert_null(stored_trial());
 }
 
 static void probes_get_the_time_to_fail(void **state)
@@ -237,12 +261,14 @@ static void a_replacement_elsewhere_counts_but_an_outdated_status_does_not(void 
     begin_trial(1);
     pod("web-1-a", OF_WEB, HERE, FAILED("Terminated"));
     assert_string_equal(verdict_after(5), "Deployment d/web is not ready: it has 0 of 1 pods");
-    assert_null(strstr(trial_remedy(TRIAL_AWAITS_WORKLOADS ": no"), "rollback"));
+    assert_false(json_path_bool(stored_trial(), "verdict.elsewhere", false));
+    assert_null(strstr(trial_remedy(TRIAL_REASON_WORKLOAD_NOT_READY), "rollback"));
     owner(APPS "replicasets", "web-1", OWNER("apps", "Deployment", "web"), 0, 1);
     pod("web-1-b", OF_WEB, "'nodeName':'other'", "");
-    const char *reason = arena_printf(&arena, TRIAL_AWAITS_WORKLOADS ": %s", verdict_after(1));
-    assert_non_null(strstr(reason, "its pod web-1-b on the node other is not Ready"));
-    assert_non_null(strstr(trial_remedy(reason), "keelson upgrade rollback"));
+    assert_non_null(strstr(verdict_after(1), "its pod web-1-b on the node other is not Ready"));
+    assert_true(json_path_bool(stored_trial(), "verdict.elsewhere", false));
+    assert_non_null(strstr(trial_remedy(TRIAL_REASON_WORKLOAD_NOT_READY_ELSEWHERE),
+                           "keelson upgrade rollback"));
     owner(APPS "replicasets", "web-1", OWNER("apps", "Deployment", "web"), 1, 1);
     pod("web-1-b", OF_WEB, "'nodeName':'other'", READY);
     assert_string_equal(verdict_after(4), "");
@@ -403,7 +429,8 @@ static void a_full_baseline_says_how_many_it_omits(void **state)
     for (int i = 0; i < COUNT; i++)
         pod(arena_printf(&arena, "p%d", i), "", HERE, READY);
     const size_t kept = take_baseline();
-    assert_in_range(json_str(json_get(annotations, TRIAL_BASELINE)).n, 127 * 1024, 129 * 1024);
+    CLEANUP_FREE char *text = ctl_text(stored_trial());
+    assert_in_range(strlen(text), 127 * 1024, 129 * 1024);
     assert_non_null(strstr(f.events, arena_printf(&arena, "omits %zu,", COUNT - kept)));
 }
 
@@ -423,7 +450,7 @@ static void a_static_pod_counts_with_a_new_mirror_unless_it_is_removed(void **st
 static bool requires_verdict(void)
 {
     take_baseline();
-    return json_path_bool(decoded(TRIAL_BASELINE), "verdictRequired", false);
+    return json_path_bool(stored_trial(), "verdictRequired", false);
 }
 
 static void a_verdict_is_required_unless_an_older_leader_is_possible(void **state)
@@ -450,6 +477,21 @@ static void a_verdict_is_required_unless_an_older_leader_is_possible(void **stat
     assert_false(requires_verdict());
 }
 
+static void a_host_that_goes_back_before_its_trial_gets_annotations(void **state)
+{
+    const bool was_old = old_form;
+    (void)state;
+    add_web();
+    assert_int_equal(take_baseline(), 1);
+    set_version("0.4.0");
+    old_form = true;
+    report("Staged", "", "");
+    assert_string_equal(verdict_after(1), "none");
+    report("Trial", "", "waiting for workloads");
+    assert_string_equal(verdict_after(7), "");
+    old_form = was_old;
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -470,6 +512,9 @@ int main(void)
         TEST(a_full_baseline_says_how_many_it_omits),
         TEST(a_static_pod_counts_with_a_new_mirror_unless_it_is_removed),
         TEST(a_verdict_is_required_unless_an_older_leader_is_possible),
+        TEST(a_host_that_goes_back_before_its_trial_gets_annotations),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    const int failed = cmocka_run_group_tests_name("typed", tests, NULL, NULL);
+    old_form = true;
+    return failed + cmocka_run_group_tests_name("annotations", tests, NULL, NULL);
 }

@@ -102,6 +102,37 @@ static void so_does_an_activation_that_keeps_failing(void **state)
     assert_true(restarted);
 }
 
+static bool is_shutting_down(void *ctx)
+{
+    (void)ctx;
+    return terminated;
+}
+
+/* The machine has booted, and this is the state of its slots. */
+static const char *reason_after_boot(const char *version, const char *slots)
+{
+    machine_part_release.stop(part);
+    fake.options.version = version;
+    assert_int_equal(machine_part_release.start(&fake, &part), 0);
+    script_turn(&fake.script, 1);
+    fake_respond(OPERATION_RELEASE_STATUS, 0, tree("%s", slots));
+    machine_part_release.sync(part, machine, tree("{}"));
+    return json_path_cstr(fake.status, "release.reason");
+}
+
+static void a_rollback_has_the_reason_of_the_last_check(void **state)
+{
+    (void)state;
+    fake.options.is_shutting_down = is_shutting_down;
+    assert_string_equal(reason_after_boot("2.0.0", "{'onTrial':true}"), "");
+    terminated = true;
+    assert_string_equal(reason_after_boot("2.0.0", "{'onTrial':true}"), "ShuttingDown");
+    assert_string_equal(reason_after_boot("1.0.0", "{'attempt':{'request':'r','version':'2.0.0',"
+                                                   "'phase':'RolledBack','message':'no',"
+                                                   "'checkReason':'WorkloadNotReady'}}"),
+                        "WorkloadNotReady");
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, begin, end)
 
 int main(void)
@@ -110,6 +141,7 @@ int main(void)
         TEST(it_waits_for_the_pods),
         TEST(a_withdrawn_request_brings_the_pods_back),
         TEST(so_does_an_activation_that_keeps_failing),
+        TEST(a_rollback_has_the_reason_of_the_last_check),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,23 +1,28 @@
-/* The node's side of a trial, under leaders that do and do not judge its workloads. */
+/* The node's side of a trial, under leaders that do and do not judge its workloads. Each test
+ * runs with spec.trial, and with the annotations of release 0.4.0. */
 #include "fake_agent.h"
 
 #include "kube/health/node.h"
-#include "kube/machine_api/trial.h"
+#include "kube/machine_api/trial_old_form.h"
 #include "lib/base/str_buffer.h"
-#include "lib/port/probe_image.h"
+#include "machine/agent/configuration_reboot.h"
 #include "machine/agent/status_writer.h"
 #include "machine/agent/trial.h"
 
-#define NIC      "{'name':'eth0','busAddress':'0000:00:03.0'}"
-#define WEB      "{'kind':'Pod','namespace':'d','name':'web'}"
-#define READY    "{'type':'Ready','status':'True'}"
-#define PRESSURE ",{'type':'MemoryPressure','status':'True','message':'low'}"
+#define NIC       "{'name':'eth0','busAddress':'0000:00:03.0'}"
+#define WEB       "{'kind':'Pod','namespace':'d','name':'web'}"
+#define READY     "{'type':'Ready','status':'True'}"
+#define AWAITS    "waiting for workloads"
+#define ELSEWHERE "its pod web on the node b is not Ready"
+#define PRESSURE  ",{'type':'MemoryPressure','status':'True','message':'low'}"
 
 static struct trial trial;
 static struct json *node, *machine, *hardware;
 static const char *subject, *pod_condition;
-static const char *probe_failure, *failing_path; /* or NULL */
-static bool reported, skips_probe;
+static const char *failing_path; /* or NULL */
+static int probe_error;
+static bool reported, skips_probe, old_form;
+static enum trial_reason last_reason;
 static char outcome[1024];
 
 static const char *text_of_tree(const struct json *value)
@@ -33,16 +38,30 @@ static void annotate(const char *name, const struct json *value)
     json_set_cstr(&arena, json_path(machine, "metadata.annotations"), name, text_of_tree(value));
 }
 
-static void set_baseline(const char *of_node, const char *workloads)
+static void store_baseline(struct json *baseline)
 {
-    annotate(TRIAL_BASELINE, tree("{'subject':'%s','request':'u','node':{%s},'workloads':[%s]}",
-                                  subject, of_node, workloads));
+    if (old_form)
+        annotate(TRIAL_OLD_BASELINE, baseline);
+    else
+        json_set_path(&arena, machine, "spec.trial", baseline);
 }
 
-static void set_verdict(const char *request, int sequence, const char *failure)
+static void set_baseline(const char *of_node, const char *workloads)
 {
-    annotate(TRIAL_VERDICT,
-             tree("{'request':'%s','sequence':%d,'failure':'%s'}", request, sequence, failure));
+    store_baseline(tree("{'subject':'%s','request':'u','node':{%s},'workloads':[%s]}", subject,
+                        of_node, workloads));
+}
+
+static void set_verdict(int sequence, const char *failure)
+{
+    if (old_form)
+        annotate(TRIAL_OLD_VERDICT,
+                 tree("{'request':'u','sequence':%d,'failure':'%s'}", sequence, failure));
+    else
+        json_set_path(&arena, machine, "spec.trial.verdict",
+                      tree("{'sequence':%d,'passed':%s,'elsewhere':%s,'message':'%s'}", sequence,
+                           failure[0] ? "false" : "true",
+                           cstr_eq(failure, ELSEWHERE) ? "true" : "false", failure));
 }
 
 static void set_node(bool cordoned, const char *boot_id, const char *conditions)
@@ -61,7 +80,7 @@ static int check_reported(void *ctx, struct err *why)
 static int start_probe(void *ctx, struct err *why)
 {
     (void)ctx;
-    return probe_failure ? err_set(why, E_AGAIN, "%s", probe_failure) : 0;
+    return probe_error ? err_set(why, probe_error, "probe") : 0;
 }
 
 static int check_path(void *ctx, const char *name, int64_t since_ms, struct err *why)
@@ -70,10 +89,25 @@ static int check_path(void *ctx, const char *name, int64_t since_ms, struct err 
     return cstr_eq(name, failing_path) ? err_set(why, E_UNAVAILABLE, "%s fails", name) : 0;
 }
 
-static void checked(void *ctx, const char *failure)
+static void expect_release_0_4_0_to_read(const char *message, enum trial_reason reason)
+{
+    struct json *status = tree("{'phase':'Trial'}");
+    json_set_cstr(&arena, status, "message", message);
+    assert_int_equal(trial_old_form_reason(status), reason);
+}
+
+static void checked(void *ctx, enum trial_reason reason, const char *failure)
 {
     (void)ctx;
+    last_reason = reason;
+    expect_release_0_4_0_to_read(failure ? failure : "", reason);
     STR_MUST_COPY(outcome, sizeof outcome, str_of(failure ? failure : "passed"));
+}
+
+static bool terminate_pods(void *ctx, bool hurry, struct err *waiting)
+{
+    (void)ctx, (void)hurry, (void)waiting;
+    return true;
 }
 
 static void respond(const char *path, const struct json *body)
@@ -111,7 +145,8 @@ static int begin(void **state)
     fake.options.check_reported = check_reported;
     fake.options.probe_pod_start = start_probe;
     fake.options.check_path = check_path;
-    probe_failure = failing_path = NULL;
+    failing_path = NULL;
+    probe_error = 0;
     skips_probe = false;
     reported = true;
     subject = "release";
@@ -156,7 +191,7 @@ static void nothing_from_before_the_restart_counts(void **state)
 {
     (void)state;
     set_baseline("'interfaces':[" NIC "]", WEB);
-    set_verdict("u", 1, "");
+    set_verdict(1, "");
     set_node(false, "old", "");
     assert_non_null(strstr(check_after(1), "since the boot"));
     set_node(false, "new", "");
@@ -165,11 +200,11 @@ static void nothing_from_before_the_restart_counts(void **state)
     reported = true;
     assert_string_equal(check_after(1), "the NIC that was eth0 is missing");
     hardware = tree("{'interfaces':[" NIC "]}");
-    assert_string_equal(check_after(1), TRIAL_AWAITS_WORKLOADS);
-    assert_string_equal(check_after(1), TRIAL_AWAITS_WORKLOADS);
-    set_verdict("earlier", 2, "");
-    assert_string_equal(check_after(1), TRIAL_AWAITS_WORKLOADS);
-    set_verdict("u", 3, "");
+    assert_string_equal(check_after(1), AWAITS);
+    assert_string_equal(check_after(1), AWAITS);
+    annotate(TRIAL_OLD_VERDICT, tree("{'request':'%s','sequence':2}", old_form ? "earlier" : "u"));
+    assert_string_equal(check_after(1), AWAITS);
+    set_verdict(3, "");
     assert_string_equal(check_after(1), "passed");
 }
 
@@ -178,13 +213,13 @@ static void under_an_older_leader_the_node_judges_its_own_pods(void **state)
     (void)state;
     set_baseline("", WEB);
     for (int i = 1; i <= 3; i++) {
-        set_verdict("u", i, "no");
-        assert_string_equal(check_after(29), TRIAL_AWAITS_WORKLOADS ": no");
+        set_verdict(i, "no");
+        assert_string_equal(check_after(29), AWAITS ": no");
     }
-    assert_string_equal(check_after(31), TRIAL_AWAITS_WORKLOADS ": Pod d/web is not ready");
+    assert_string_equal(check_after(31), AWAITS ": Pod d/web is not ready");
     pod_condition = READY;
-    set_verdict("u", 4, "a newer leader is back");
-    assert_string_equal(check_after(1), TRIAL_AWAITS_WORKLOADS ": a newer leader is back");
+    set_verdict(4, "a newer leader is back");
+    assert_string_equal(check_after(1), AWAITS ": a newer leader is back");
     assert_string_equal(check_after(31), "passed");
     assert_int_equal(fake.warnings, 1);
 }
@@ -194,7 +229,7 @@ static void a_cordon_that_no_leader_lifts_only_delays(void **state)
     (void)state;
     set_baseline("", WEB);
     set_node(true, "new", "");
-    assert_string_equal(check_after(100), TRIAL_AWAITS_WORKLOADS);
+    assert_string_equal(check_after(100), AWAITS);
     assert_string_equal(check_after(31), "passed");
     assert_int_equal(fake.warnings, 1);
 }
@@ -214,15 +249,19 @@ static void a_data_disk_may_wait_for_the_confirmation_of_a_configuration(void **
 static void silence_fails_where_no_older_leader_is_possible(void **state)
 {
     (void)state;
-    annotate(TRIAL_BASELINE, tree("{'subject':'release','request':'u','verdictRequired':true}"));
-    assert_string_equal(check_after(1), TRIAL_AWAITS_WORKLOADS);
+    store_baseline(tree("{'subject':'release','request':'u','verdictRequired':true}"));
+    assert_string_equal(check_after(1), AWAITS);
     assert_non_null(strstr(check_after(31), "give no verdict"));
     set_node(true, "new", "");
     assert_non_null(strstr(check_after(31), "give no verdict"));
-    set_verdict("u", 1, "no");
-    assert_string_equal(check_after(1), TRIAL_AWAITS_WORKLOADS ": no");
+    set_verdict(1, "no");
+    assert_string_equal(check_after(1), AWAITS ": no");
+    assert_int_equal(last_reason, TRIAL_REASON_WORKLOAD_NOT_READY);
+    set_verdict(5, ELSEWHERE);
+    assert_string_equal(check_after(1), AWAITS ": " ELSEWHERE);
+    assert_int_equal(last_reason, TRIAL_REASON_WORKLOAD_NOT_READY_ELSEWHERE);
     assert_non_null(strstr(check_after(31), "give no verdict"));
-    set_verdict("u", 2, "");
+    set_verdict(2, "");
     assert_string_equal(check_after(1), "passed");
 }
 
@@ -235,7 +274,8 @@ static void crash(uint64_t restarts, int64_t clock_ahead_s)
                                        STR("exit status 1"),
                                        (uint64_t)(now_s + clock_ahead_s),
                                        false,
-                                       STR("")};
+                                       STR(""),
+                                       false};
     trial_take_report(&trial, &(struct machine_report){.processes = {bgp}, .process_count = 1});
 }
 
@@ -259,8 +299,7 @@ static void a_process_must_not_begin_to_crash(void **state)
             tree("{'processes':[{'name':'bgp','lastError':'x','lastErrorTime':"
                  "'2026-01-01T0%d:00:00Z'}]}",
                  recent));
-        annotate(TRIAL_BASELINE,
-                 tree("{'subject':'release','request':'u','node':%s}", text_of_tree(before)));
+        store_baseline(tree("{'subject':'release','request':'u','node':%s}", text_of_tree(before)));
         assert_string_equal(check_after(1), recent ? "passed" : failure);
     }
 }
@@ -268,25 +307,27 @@ static void a_process_must_not_begin_to_crash(void **state)
 static void only_a_path_that_worked_before_counts(void **state)
 {
     static const struct {
-        const char *baseline, *path, *probe, *outcome;
+        const char *baseline, *path;
+        int probe;
+        const char *outcome;
     } cases[] = {
-        {"'paths':['dns','node/b']", "node/b", NULL, "node/b fails"},
-        {"'paths':['dns','node/b']", "node/c", NULL, "passed"},
-        {"'paths':['dns']", "dns", PROBE_LOOKUP_FAILED, PROBE_LOOKUP_FAILED},
-        {"'paths':['dns']", "api", PROBE_CONNECT_FAILED, "passed"},
-        {"'paths':['api']", "api", PROBE_CONNECT_FAILED, PROBE_CONNECT_FAILED},
+        {"'paths':['dns','node/b']", "node/b", 0, "node/b fails"},
+        {"'paths':['dns','node/b']", "node/c", 0, "passed"},
+        {"'paths':['dns']", "dns", E_NOT_FOUND, "probe"},
+        {"'paths':['dns']", "api", E_UNAVAILABLE, "passed"},
+        {"'paths':['api']", "api", E_UNAVAILABLE, "probe"},
         /* Baselines of release 0.3.0 */
-        {"", "node/b", NULL, "passed"},
-        {"", "dns", PROBE_LOOKUP_FAILED, "passed"},
-        {"", NULL, PROBE_LOOKUP_FAILED, PROBE_LOOKUP_FAILED},
-        {"", "api", "no volume", "no volume"},
+        {"", "node/b", 0, "passed"},
+        {"", "dns", E_NOT_FOUND, "passed"},
+        {"", NULL, E_NOT_FOUND, "probe"},
+        {"", "api", E_AGAIN, "probe"},
     };
     (void)state;
     set_node(false, "new", ",{'type':'PodForwardingReady','status':'False'}");
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         set_baseline(cases[i].baseline, "");
         failing_path = cases[i].path;
-        probe_failure = cases[i].probe;
+        probe_error = cases[i].probe;
         assert_string_equal(check_after(1), cases[i].outcome);
     }
     assert_int_equal(fake.warnings, 1);
@@ -301,6 +342,23 @@ static void a_fault_that_only_the_probe_pod_has_found_before_does_not_count(void
     assert_string_equal(check_after(1), "dns fails");
     skips_probe = true;
     assert_string_equal(check_after(1), "passed");
+}
+
+static void a_reboot_for_kernel_arguments_waits_until_the_api_shows_it(void **state)
+{
+    struct configuration_reboot reboot = {.agent = &fake};
+    struct err message = {0};
+    (void)state;
+    fake.options.terminate_pods = terminate_pods;
+    configuration_reboot_revert(&reboot, TRIAL_REASON_WORKLOAD_NOT_READY, "no");
+    assert_int_equal(configuration_reboot_sync(&reboot, tree("{}"), false, &message), 1);
+    assert_int_equal(fake.running, OPERATION_NONE);
+    const struct json *status =
+        old_form ? tree("{'message':'%s'}", message.text) : tree("{'reason':'Rebooting'}");
+    assert_int_equal(configuration_reboot_sync(&reboot, status, false, &message), 1);
+    assert_int_equal(fake.running, OPERATION_ARGUMENTS_REVERT);
+    assert_string_equal(json_path_cstr(fake.arguments, "checkReason"), "WorkloadNotReady");
+    configuration_reboot_done(&reboot);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
@@ -318,6 +376,9 @@ int main(void)
         TEST(a_data_disk_may_wait_for_the_confirmation_of_a_configuration),
         TEST(silence_fails_where_no_older_leader_is_possible),
         TEST(a_process_must_not_begin_to_crash),
+        TEST(a_reboot_for_kernel_arguments_waits_until_the_api_shows_it),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    const int failed = cmocka_run_group_tests_name("typed", tests, NULL, NULL);
+    old_form = true;
+    return failed + cmocka_run_group_tests_name("annotations", tests, NULL, NULL);
 }

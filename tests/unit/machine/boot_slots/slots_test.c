@@ -61,7 +61,7 @@ static int step(struct machine *m, struct test_release *r, const struct change *
     } else {
         assert_int_equal(slots_trial_seconds(&m->slots), 45);
         check_description(m, "Trial");
-        rc = slots_note_check(&m->slots, STR("not Ready"), NULL);
+        rc = slots_note_check(&m->slots, STR("not Ready"), STR("Other"), NULL);
         if (rc < 0 || c->healthy)
             return rc < 0 ? rc : slots_confirm(&m->slots, NULL);
     }
@@ -276,16 +276,18 @@ static void a_rollback_says_why(void **state)
         machine_boot(&m);
         assert_true(slots_attempt_is_pending(&m.disk, m.running));
         assert_true(!cases[i].started || stage(&m, &r, NULL) == -E_BUSY);
-        assert_true(!cases[i].check ||
-                    slots_note_check(&m.slots, str_of(cases[i].check), NULL) == 0);
+        assert_true(!cases[i].check || slots_note_check(&m.slots, str_of(cases[i].check),
+                                                        STR("LeaderSilent"), NULL) == 0);
         if (cases[i].end) {
             test_file_put(&m.disk, SLOTS_TRIAL_END_FILE, str_of(cases[i].end));
-            assert_int_equal(slots_note_check(&m.slots, STR("it is shutting down"), NULL), 0);
+            assert_int_equal(
+                slots_note_check(&m.slots, STR("it is shutting down"), STR("Other"), NULL), 0);
         }
         if (cases[i].panic)
             m.slots.find_crash = find_panic;
         machine_boot(&m);
         assert_non_null(strstr(outcome(&m, "message"), cases[i].reason));
+        assert_string_equal(outcome(&m, "checkReason"), cases[i].check ? "LeaderSilent" : "");
         machine_done(&m);
     }
     test_release_done(&r);

@@ -1,6 +1,7 @@
 /* The pod with which trials check the node. */
 #include <unistd.h>
 
+#include "lib/port/probe_image.h"
 #include "resources_fixture.h"
 
 #define MIRROR() api_get(&w, "pods", "kube-node-lease", "keelson-probe-n1")
@@ -26,6 +27,8 @@ static int start(void **state)
     return 0;
 }
 
+static int last_rc;
+
 /* Polls for longer than any back-off here, and returns the failure or "". */
 static const char *check(void)
 {
@@ -35,6 +38,7 @@ static const char *check(void)
         world_run(&w, 5000);
         rc = node_probe_pod_start(w.node, &err);
     }
+    last_rc = rc;
     return rc < 0 ? arena_strdup(&a, err.text) : "";
 }
 
@@ -69,7 +73,12 @@ static void each_failure_has_its_cause_until_the_container_passes(void **state)
     w.rt.start_error = NULL;
     assert_string_not_equal(check(), "");
     assert_string_equal(after_exit(139, NULL), "a container fails with exit code 139 (Error)");
-    assert_string_equal(after_exit(1, "no DNS"), "no DNS");
+    assert_string_equal(after_exit(PROBE_LOOKUP_FAILED, "no DNS"), "no DNS");
+    assert_int_equal(last_rc, -E_NOT_FOUND);
+    assert_string_equal(after_exit(PROBE_CONNECT_FAILED, "no route"), "no route");
+    assert_int_equal(last_rc, -E_UNAVAILABLE);
+    assert_string_equal(after_exit(PROBE_VOLUME_FAILED, "no volume"), "no volume");
+    assert_int_equal(last_rc, -E_AGAIN);
     assert_non_null(strstr(after_exit(0, "another"), "without the data from its volumes"));
     pass();
 }

@@ -1,9 +1,10 @@
-/* Power requests and the API server's clock. tests/cluster/machine/machine_api_test.py has the
- * rest. */
+/* Power requests and the API server's clock, and trials. tests/cluster/machine/machine_api_test.py
+ * has the rest. */
 #include <stdio.h>
 #include <string.h>
 
 #include "../api_fixture.h"
+#include "controlplane/store/format.h"
 #include "kube/machine_api/machine_power.h"
 
 #define MACHINES "/apis/machine.keelson.dev/v1alpha1/nodemachines"
@@ -78,6 +79,47 @@ static void a_forced_request_replaces_one_that_waits_for_pods(void **state)
     assert_string_equal(at(ask(f, "GET", MACHINES "/n", NULL), "spec.power.action"), "Shutdown");
 }
 
+static void expect_invalid(const struct answer *a, const char *part)
+{
+    expect(a, 422);
+    assert_non_null(strstr(at(a, "message"), part));
+}
+
+static struct answer *put_trial(struct fixture *f, const char *members)
+{
+    char body[512];
+    snprintf(body, sizeof body, "{\"metadata\":{\"name\":\"n\"},\"spec\":{\"trial\":{%s}}}",
+             members);
+    return ask(f, "PUT", MACHINES "/n", body);
+}
+
+static void a_typed_trial_is_stored_only_once_no_member_can_roll_back(void **state)
+{
+    static const char trial[] = "\"subject\":\"release\",\"request\":\"u\"";
+    static const char reasons[] = ",\"release\":{\"reason\":\"Other\",\"message\":\"a\"},"
+                                  "\"configuration\":{\"reason\":\"OfALaterRelease\"}";
+    struct fixture *f = *state;
+    const struct stored_format format = store_format_port(f->node.store);
+    add_machine(f);
+    assert_int_equal(format.raise(format.ctx, 4), 0);
+    fixture_turn(f, 20);
+    expect_invalid(put_trial(f, trial), "finish the upgrade first");
+    struct answer *a = put_status(f, reasons);
+    assert_string_equal(at(a, "status.release.message"), "a");
+    assert_string_equal(at(a, "status.release.reason"), "");
+    assert_string_equal(at(a, "status.configuration.reason"), "");
+    assert_int_equal(format.raise(format.ctx, 5), 0);
+    fixture_turn(f, 20);
+    a = put_status(f, reasons);
+    assert_string_equal(at(a, "status.release.reason"), "Other");
+    assert_string_equal(at(a, "status.configuration.reason"), "OfALaterRelease");
+    expect(put_trial(f, trial), 200);
+    expect_invalid(put_trial(f, "\"subject\":\"power\",\"request\":\"u\""), "spec.trial.subject");
+    expect_invalid(put_trial(f, "\"subject\":\"release\""), "spec.trial.request: Required");
+    expect_invalid(put_trial(f, "\"subject\":\"release\",\"request\":\"u\",\"verdict\":{}"),
+                   "spec.trial.verdict.sequence");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup_boot, fixture_teardown)
 
 int main(void)
@@ -86,6 +128,7 @@ int main(void)
         TEST(a_request_that_is_accepted_late_has_expired),
         TEST(a_request_that_is_accepted_in_time_does_not_expire),
         TEST(a_forced_request_replaces_one_that_waits_for_pods),
+        TEST(a_typed_trial_is_stored_only_once_no_member_can_roll_back),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
