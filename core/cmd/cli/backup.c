@@ -5,6 +5,7 @@
 #include "cmd/cli/backup_file.h"
 #include "cmd/cli/commands.h"
 #include "cmd/cli/session.h"
+#include "lib/codec/status_cause.h"
 #include "lib/port/workstation.h"
 
 struct download {
@@ -56,7 +57,8 @@ static int download(struct session *s, struct download *d, const char *from, boo
     if (workstation_terminal_columns(d->out.fd))
         return err_set(err, E_INVALID, "a backup is not text: write it to a file");
     int rc = session_request(s, &r, NULL, err);
-    if (s->status == 400 && strstr(err->text, "?plain=true"))
+    if (s->status == 400 &&
+        status_cause_find(s->arena, buf_str(&s->body), STATUS_CAUSE_PLAIN_REQUIRED))
         return err_set(err, E_INVALID,
                        "%s, or use --plain for a backup with unencrypted Secrets and without the "
                        "cluster's keys",

@@ -2,6 +2,7 @@
 #include "cmd/cli/commands.h"
 #include "cmd/cli/node.h"
 #include "cmd/cli/session.h"
+#include "lib/codec/status_cause.h"
 
 enum { DEFAULT_TIMEOUT_MS = 60 * 60 * 1000, FAILOVER_MS = 20 * 1000 };
 
@@ -141,10 +142,13 @@ static int post(struct session *s, struct power *p, const char *query, struct er
     const int rc = session_request(s, &r, &status, err);
     if (rc == 0)
         p->request = json_path_cstr(status, "details.uid");
-    const char *advice = rc < 0 ? strstr(err->text, "set \"force\": true") : NULL;
-    if (advice)
-        memcpy(err->text + (advice - err->text), "use --force", sizeof "use --force");
-    return rc;
+    const struct json *hazard =
+        status_cause_find(a, buf_str(&s->body), STATUS_CAUSE_FORCE_REQUIRED);
+    if (rc == 0 || !hazard)
+        return rc;
+    return err_set(err, -rc, "cannot %s node %s: %s. To proceed anyway, use --force",
+                   cstr_eq(p->action->name, "shutdown") ? "shut down" : p->action->name, p->node,
+                   json_path_cstr(hazard, "message"));
 }
 
 static int run(struct session *s, struct power *p, struct err *err)

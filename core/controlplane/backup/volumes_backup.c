@@ -12,6 +12,7 @@
 #include "controlplane/backup/default_backup.h"
 #include "controlplane/backup/volumes_int.h"
 #include "controlplane/store/backup/backup.h"
+#include "controlplane/store/format.h"
 #include "kube/volume/storage.h"
 #include "kube/volume/volume_backup.h"
 #include "kube/volume/volume_encryption.h"
@@ -21,6 +22,7 @@
 #include "lib/codec/selector.h"
 #include "lib/codec/time.h"
 #include "lib/port/crypto.h"
+#include "lib/release/format_gate.h"
 
 enum { PASSWORD_BYTES = 24, DIRECTORY_ID_BYTES = 4, MAX_REMOVED = 1000, NAME_BYTES = 320 };
 
@@ -94,6 +96,7 @@ static void set_phase(struct pass *p, struct json *entry, const char *phase, str
 {
     json_set_cstr(p->a, entry, "phase", phase);
     json_remove(entry, "message");
+    json_remove(entry, "reason");
     if (message.n)
         json_set_str(p->a, entry, "message", message);
 }
@@ -136,41 +139,48 @@ static void take_result(struct pass *p, struct json *entry, const struct json *r
         json_set_str(p->a, entry, "dueTime", p->time);
 }
 
-static const char *reason_of_hold(struct pass *p, const struct json *claim)
+static void skip_held_claim(struct pass *p, struct json *entry, const struct json *claim)
 {
     const struct object *o =
         cache_get(p->x->v->restores, json_path_cstr(claim, "metadata.namespace"),
                   json_path_cstr(claim, "metadata.name"));
-    return o && volume_backup_has_phase(json_get(object_json(o, p->a), "status"), "Failed")
-               ? VOLUME_BACKUP_RESTORE_FAILED
-               : VOLUME_BACKUP_HELD;
+    const bool failed =
+        o && volume_backup_has_phase(json_get(object_json(o, p->a), "status"), "Failed");
+    set_idle(p, entry, "Skipped",
+             failed ? VOLUME_BACKUP_RESTORE_FAILED_MESSAGE : VOLUME_BACKUP_HELD_MESSAGE);
+    if (format_allows(store_format(p->x->v->store), GATE_BACKUP_CLAIM_REASONS))
+        json_set_cstr(p->a, entry, "reason",
+                      failed ? VOLUME_BACKUP_RESTORE_FAILED : VOLUME_BACKUP_HELD);
 }
 
-static const char *reason_to_skip(struct pass *p, const struct json *claim,
-                                  const struct json *volume)
+/* False: nothing keeps the claim from a backup. */
+static bool skip(struct pass *p, struct json *entry, const struct json *claim,
+                 const struct json *volume)
 {
     if (volume && !volume_pass_node_of(volume).n)
-        return "it is not a local volume";
-    if (storage_annotation(claim, VOLUME_RESTORE_HOLD).n)
-        return reason_of_hold(p, claim);
-    if (volume_check_is_open(p->x, volume))
-        return "the cluster was restored, and its node has not found its data yet";
-    return storage_annotation(volume, STORAGE_LOCAL_MADE).n ? NULL : "no pod has used it yet";
+        set_idle(p, entry, "Skipped", "it is not a local volume");
+    else if (storage_annotation(claim, VOLUME_RESTORE_HOLD).n)
+        skip_held_claim(p, entry, claim);
+    else if (volume_check_is_open(p->x, volume))
+        set_idle(p, entry, "Skipped",
+                 "the cluster was restored, and its node has not found its data yet");
+    else if (!storage_annotation(volume, STORAGE_LOCAL_MADE).n)
+        set_idle(p, entry, "Skipped", "no pod has used it yet");
+    else
+        return false;
+    return true;
 }
 
 static void update_entry(struct pass *p, struct json *entry, const struct json *claim)
 {
     const struct json *volume = volume_pass_volume_of(p->x, claim);
-    const char *skip = reason_to_skip(p, claim, volume);
     const struct str name = json_path_str(volume, "metadata.name");
     const bool same = !p->inherited && str_eq(name, json_path_str(entry, "volumeName"));
     if (p->inherited && volume_backup_covers(entry))
         volume_check_request(p->x, volume);
     json_remove(entry, "volumeName");
-    if (skip) {
-        set_idle(p, entry, "Skipped", skip);
+    if (skip(p, entry, claim, volume))
         return;
-    }
     ensure_password(p, volume_pass_node_of(volume));
     json_set_str(p->a, entry, "volumeName", name);
     json_remove(entry, "encrypted");

@@ -32,7 +32,6 @@ struct process_watch {
 
 static void publish(struct process_watch *w, const struct process_report *p)
 {
-    const struct str stuck = STR(LIVENESS_STUCK_PREFIX);
     const enum role_id id = machine_report_role(p);
     const char *stall = health_process_stall(p->state);
     const int64_t age_s = loop_realtime_ns(w->env->loop) / 1000000000 - (int64_t)p->last_error_s;
@@ -41,8 +40,7 @@ static void publish(struct process_watch *w, const struct process_report *p)
     if (!id || (w->env->start.with_node && id != ROLE_NODE))
         return;
     if (!w->env->start.with_node &&
-        (str_starts(p->last_error, stuck) ||
-         (str_is(p->state, "restarting") && p->restarts >= CRASH_LOOP_RESTARTS)))
+        (p->was_stuck || (str_is(p->state, "restarting") && p->restarts >= CRASH_LOOP_RESTARTS)))
         w->failed |= 1U << id;
     STR_MUST_FORMAT(key, sizeof key, "process/%s", role_get(id)->name);
     if (stall) {

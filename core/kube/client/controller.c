@@ -14,6 +14,7 @@
 #include "kube/client/plan_int.h"
 #include "kube/client/queue_metrics.h"
 #include "lib/codec/json_lazy.h"
+#include "lib/codec/status_cause.h"
 #include "lib/loop/activity.h"
 
 enum { DEFAULT_WORKERS = 4, UNSETTLED_MS = 5, SETTLE_PATIENCE_MS = 5000, MAX_AWAITED = 16 };
@@ -246,7 +247,10 @@ static bool rejected(const struct client_reply *reply)
 
 static bool namespace_terminates(const struct client_reply *reply)
 {
-    return reply->status == 403 && strstr(reply->message, "because it is being terminated");
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    return reply->status == 403 &&
+           status_cause_find(&a, reply->body, STATUS_CAUSE_NAMESPACE_TERMINATING);
 }
 
 /* Whether the object has changed or was deleted since the reconcile read it. A patch without a

@@ -139,14 +139,19 @@ static bool may_have_failed_before(const struct json *baseline, const struct che
                           cstr_eq(check->name, HEALTH_PODS_FORBIDDEN);
 }
 
+/* The reason of Ready is always KubeletNotReady, as in Kubernetes. */
+static bool is_unready_as_containers_fail(const struct json *node)
+{
+    return str_eq(json_path_str(condition_find(node, "Ready"), "message"),
+                  json_path_str(condition_find(node, HEALTH_CONTAINERS_FAIL), "message"));
+}
+
 int health_node_compare(const struct json *baseline, const struct json *node,
                         const struct json *machine, struct err *err)
 {
     struct failure failure;
     const bool lacked = health_node_lacked_features(baseline, node);
-    if (!condition_is_true(node, "Ready") &&
-        !(lacked && str_starts(json_path_str(condition_find(node, "Ready"), "message"),
-                               STR(HEALTH_HOST_LACKS))))
+    if (!condition_is_true(node, "Ready") && !(lacked && is_unready_as_containers_fail(node)))
         return err_set(err, E_UNAVAILABLE, "the node is not Ready: %s",
                        json_path_cstr(condition_find(node, "Ready"), "message"));
     for (const struct check *c = checks; c < checks + CHECK_COUNT; c++)

@@ -32,12 +32,24 @@ static void report(struct health_report *r, struct health_finding finding, const
                       more ? more : "", verb, message[0] ? ": " : "", message);
 }
 
+/* Before GATE_BACKUP_CLAIM_REASONS, a status has only the message. */
+static struct str reason_of(const struct json *claim)
+{
+    const struct str reason = json_path_str(claim, "reason");
+    const struct str message = json_path_str(claim, "message");
+    if (!reason.n && str_is(message, VOLUME_BACKUP_RESTORE_FAILED_MESSAGE))
+        return STR(VOLUME_BACKUP_RESTORE_FAILED);
+    if (!reason.n && str_is(message, VOLUME_BACKUP_HELD_MESSAGE))
+        return STR(VOLUME_BACKUP_HELD);
+    return reason;
+}
+
 /* A restore that proceeds is no problem until the claim has missed a backup. */
 static bool is_held_up(const struct json *backup, const struct json *claim)
 {
-    const struct str message = json_path_str(claim, "message");
-    return str_is(message, VOLUME_BACKUP_RESTORE_FAILED) ||
-           (str_is(message, VOLUME_BACKUP_HELD) && json_get(claim, "node") &&
+    const struct str reason = reason_of(claim);
+    return str_is(reason, VOLUME_BACKUP_RESTORE_FAILED) ||
+           (str_is(reason, VOLUME_BACKUP_HELD) && json_get(claim, "node") &&
             !json_equal(json_get(claim, "time"), json_path(backup, "status.volumes.time")));
 }
 

@@ -30,9 +30,11 @@
 
 /* Annotation of a claim whose VolumeRestore has not succeeded: no pod or backup gets it. */
 #define VOLUME_RESTORE_HOLD "machine.keelson.dev/awaits-restore"
-/* The messages of such a claim's skipped backup. */
-#define VOLUME_BACKUP_HELD           "it awaits a VolumeRestore"
-#define VOLUME_BACKUP_RESTORE_FAILED "its VolumeRestore has failed, so no new pod gets it"
+/* The reasons of such a claim's skipped backup, and their messages. */
+#define VOLUME_BACKUP_HELD                   "AwaitingRestore"
+#define VOLUME_BACKUP_RESTORE_FAILED         "RestoreFailed"
+#define VOLUME_BACKUP_HELD_MESSAGE           "it awaits a VolumeRestore"
+#define VOLUME_BACKUP_RESTORE_FAILED_MESSAGE "its VolumeRestore has failed, so no new pod gets it"
 
 /* With the node's name, a Secret in kube-system. It has `password`, and the `directory` of the
  * node's repository below each target. */

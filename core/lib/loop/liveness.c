@@ -44,7 +44,7 @@ enum liveness_verdict liveness_tick(struct liveness *l, struct process_state now
 const char *liveness_cause(const struct liveness *l)
 {
     if (l->last.activity == PROCESS_STOPPED)
-        return LIVENESS_STUCK_PREFIX "stopped by a signal)";
-    return l->last.activity == PROCESS_RUNNABLE ? LIVENESS_STUCK_PREFIX "spinning)"
-                                                : LIVENESS_STUCK_PREFIX "blocked in a system call)";
+        return "stuck (stopped by a signal)";
+    return l->last.activity == PROCESS_RUNNABLE ? "stuck (spinning)"
+                                                : "stuck (blocked in a system call)";
 }

@@ -21,8 +21,6 @@ enum {
     LIVENESS_REPORT_MS = 60 * 1000,        /* without a response, for whatever reason */
 };
 
-#define LIVENESS_STUCK_PREFIX "stuck ("
-
 enum liveness_verdict {
     LIVENESS_WAIT,
     LIVENESS_DISK_WAIT,    /* report it; a restart would not help */

@@ -3,6 +3,7 @@
 #include "controlplane/api/server.h"
 #include "controlplane/api/status.h"
 #include "controlplane/api/write.h"
+#include "lib/codec/status_cause.h"
 
 static int fail_terminating(struct write *w)
 {
@@ -15,7 +16,7 @@ static int fail_terminating(struct write *w)
     if (schema_resource_group(w->resource)[0])
         json_set_cstr(a, d, "group", schema_resource_group(w->resource));
     json_set_cstr(a, d, "kind", schema_resource_plural(w->resource));
-    json_set_cstr(a, cause, "reason", "NamespaceTerminating");
+    json_set_cstr(a, cause, "reason", STATUS_CAUSE_NAMESPACE_TERMINATING);
     json_set_cstr(a, cause, "message",
                   arena_printf(a, "namespace " STR_FMT " is being terminated", STR_ARG(w->ns)));
     json_set_cstr(a, cause, "field", "metadata.namespace");

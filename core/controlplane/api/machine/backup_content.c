@@ -18,6 +18,7 @@
 #include "lib/base/version.h"
 #include "controlplane/store/backup/backup.h"
 #include "controlplane/store/format.h"
+#include "lib/codec/status_cause.h"
 
 enum {
     OUT_MOST = 4 * 1024 * 1024, /* a piece with the largest value */
@@ -156,9 +157,9 @@ static void sealed(void *arg, int rc, const struct backup_seal *seal)
     }
     request_enter(r);
     if (rc == -E_NOT_FOUND)
-        fail_bad_request(r, "no passphrase to encrypt the backup with: set backup.passphrase in keelson.yaml, or "
-                            "request ?plain=true for a backup with unencrypted Secrets and without the cluster's "
-                            "keys");
+        fail_status(r, 400, "BadRequest", status_cause_details(&r->arena, STATUS_CAUSE_PLAIN_REQUIRED, "no passphrase"),
+                    "no passphrase to encrypt the backup with: set backup.passphrase in keelson.yaml, or "
+                    "request ?plain=true for a backup with unencrypted Secrets and without the cluster's keys");
     else if (rc < 0)
         fail_code(r, rc, "cannot get the backup encryption key");
     else

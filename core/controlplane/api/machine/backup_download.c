@@ -14,6 +14,7 @@
 #include "controlplane/api/status.h"
 #include "controlplane/store/backup/backup.h"
 #include "lib/base/log.h"
+#include "lib/codec/status_cause.h"
 
 enum { PIECE_BYTES = 64 * 1024, UNSENT_BYTES = 512 * 1024, HEADER_BYTES = 1024 };
 
@@ -63,8 +64,11 @@ static bool flush(struct api_request *r, bool last)
 {
     struct download *d = r->state;
     if (!d->responding && d->needs_passphrase && !has_passphrase(&d->out)) {
-        fail_bad_request(r, "the file was written without backup.passphrase: request ?plain=true "
-                            "to get it with unencrypted Secrets");
+        fail_status(r, 400, "BadRequest",
+                    status_cause_details(&r->arena, STATUS_CAUSE_PLAIN_REQUIRED,
+                                         "without backup.passphrase"),
+                    "the file was written without backup.passphrase: request ?plain=true "
+                    "to get it with unencrypted Secrets");
         return false;
     }
     if (!d->responding && !reply_head(r, 200, "application/octet-stream", -1))

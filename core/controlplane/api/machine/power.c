@@ -16,6 +16,7 @@
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/condition.h"
+#include "lib/codec/status_cause.h"
 #include "lib/port/crypto.h"
 
 enum { MESSAGE_MAX_BYTES = 900 };
@@ -31,6 +32,14 @@ struct power {
     char id[37];
 };
 
+static int fail_power(const struct power *p, struct json *details, const char *why,
+                      const char *advice)
+{
+    return fail_status(p->w->r, 409, "Conflict", details, "cannot %s node " STR_FMT ": %s%s",
+                       cstr_eq(p->verb, "shutdown") ? "shut down" : p->verb, STR_ARG(p->w->name),
+                       why, advice);
+}
+
 static int refuse(const struct power *p, const char *fmt, ...) PRINTF_LIKE(2, 3);
 static int refuse(const struct power *p, const char *fmt, ...)
 {
@@ -39,9 +48,7 @@ static int refuse(const struct power *p, const char *fmt, ...)
     va_start(ap, fmt);
     str_shorten_vformat(why, sizeof why, fmt, ap);
     va_end(ap);
-    return fail_status(p->w->r, 409, "Conflict", NULL, "cannot %s node " STR_FMT ": %s",
-                       cstr_eq(p->verb, "shutdown") ? "shut down" : p->verb, STR_ARG(p->w->name),
-                       why);
+    return fail_power(p, NULL, why, "");
 }
 
 static int check_options(const struct power *p)
@@ -129,7 +136,9 @@ static int warn_of_local_volumes(struct power *p)
 static int require_force(const struct power *p, const char *hazard)
 {
     if (!p->force)
-        return refuse(p, "%s. To proceed anyway, set \"force\": true", hazard);
+        return fail_power(
+            p, status_cause_details(&p->w->r->arena, STATUS_CAUSE_FORCE_REQUIRED, hazard), hazard,
+            ". To proceed anyway, set \"force\": true");
     request_warn(p->w->r, "forced: %s", hazard);
     return 0;
 }

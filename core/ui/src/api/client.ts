@@ -13,13 +13,26 @@ export function now(): number {
   return Date.now() + clockOffsetMs;
 }
 
+/** Of a Status. */
+export interface StatusDetails {
+  kind?: string;
+  name?: string;
+  causes?: { reason?: string; message?: string }[];
+}
+
 export class ApiError extends Error {
   /** code: the HTTP status, or 0 without a response. */
   constructor(
     readonly code: number,
     message: string,
+    readonly details: StatusDetails = {},
   ) {
     super(message);
+  }
+
+  /** The backup can be downloaded only with ?plain=true. */
+  get requiresPlain(): boolean {
+    return this.details.causes?.some(({ reason }) => reason === "PlainRequired") ?? false;
   }
 
   get transient(): boolean {
@@ -61,13 +74,13 @@ export function withQuery(path: string, query: Query = {}): string {
 export async function responseError(response: Response): Promise<ApiError> {
   const text = await response.text();
   const isJson = response.headers.get("Content-Type")?.startsWith("application/json");
-  const status: { message?: string; details?: { causes?: { message?: string }[] } } =
-    isJson && text ? JSON.parse(text) : {};
+  const status: { message?: string; details?: StatusDetails } = isJson && text ? JSON.parse(text) : {};
   const message = status.message ?? (text.trim() || `HTTP status ${response.status}`);
   const causes = (status.details?.causes ?? []).map((cause) => cause.message ?? "");
   return new ApiError(
     response.status,
     [message, ...causes.filter((cause) => !message.includes(cause))].join(" "),
+    status.details,
   );
 }
 

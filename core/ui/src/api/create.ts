@@ -98,9 +98,9 @@ export async function* createAll(
       accepted.push(manifest);
       yield outcome;
     } catch (thrown) {
-      const { code, message } = toApiError(thrown);
+      const { code, message, details } = toApiError(thrown);
       const newNamespace =
-        message.includes(`"${object.namespace}"`) &&
+        details.kind === "namespaces" &&
         accepted.some((one) => one.get("kind") === "Namespace" && describe(one).name === object.namespace);
       yield dryRun && code === 404 && (newKind || newNamespace)
         ? {

@@ -1,6 +1,6 @@
 // A bootstrap token and the keelson.yaml that joins with it, as from `keelson token create`.
 import { parse, stringify } from "yaml";
-import { checkPassphrase, WRONG_PASSPHRASE } from "../model/backup-file";
+import { checkPassphrase, WrongPassphrase } from "../model/backup-file";
 import { readPublicKey } from "../model/certificate";
 import { DAY_MS } from "../model/format";
 import { now, request, requestJson, toApiError } from "./client";
@@ -45,9 +45,8 @@ async function checkBackupPassphrase(passphrase: string): Promise<void> {
   try {
     await checkPassphrase(await request(`${pathOf(backups, { name: "now" })}/content`), passphrase);
   } catch (error) {
-    const { message } = toApiError(error);
-    if (message === WRONG_PASSPHRASE) throw new Error("That is not the cluster's backup passphrase.");
-    if (!message.includes("?plain=true")) throw error;
+    if (error instanceof WrongPassphrase) throw new Error("That is not the cluster's backup passphrase.");
+    if (!toApiError(error).requiresPlain) throw error;
     throw new Error("The control plane node that serves this console has no backup passphrase.");
   }
 }

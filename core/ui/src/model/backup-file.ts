@@ -11,7 +11,7 @@ const BATCH_BYTES = 256 * 1024;
 const MAX_ROUNDS = 5_000_000;
 /** Enough for the sections HEADER and SEAL. */
 const START_BYTES = 1024;
-export const WRONG_PASSPHRASE = "The backup is encrypted with a different passphrase.";
+export class WrongPassphrase extends Error {}
 const CORRUPT = "The backup is corrupt or incomplete. Use another one.";
 
 export interface BackupFile {
@@ -112,7 +112,7 @@ async function deriveKey(section: Section | undefined, passphrase: string): Prom
       return subtle.importKey("raw", key, "AES-GCM", false, ["decrypt"]);
     }
   }
-  throw new Error(WRONG_PASSPHRASE);
+  throw new WrongPassphrase("The backup is encrypted with a different passphrase.");
 }
 
 /** Throws unless it opens the encrypted backup, of which only the start is read. */

@@ -56,7 +56,7 @@ function DownloadForm({ backup, file, time }: { backup: Backup; file: string; ti
       });
       download(`${backup.metadata.name}-${time.replace(/[-:]/g, "")}.backup`, await response.blob());
     } catch (error) {
-      if (!toApiError(error).message.includes("?plain=true")) throw error;
+      if (!toApiError(error).requiresPlain) throw error;
       setPlain(false);
       throw new Error("This backup was taken without backup.passphrase, so its download is not encrypted.");
     }

@@ -166,7 +166,7 @@ static void a_terminating_namespace_is_no_failure(void **state)
     unit_list(&f, "/apis/apps/v1/replicasets", 100, SET("r", "1", ""));
     unit_list(&f, "/api/v1/pods", 100, "");
     answer("PUT", STATUS, "", DONE);
-    answer("POST", PODS, "", 403, "{\"reason\":\"Forbidden\",\"message\":\"in namespace ns because it is being terminated\"}");
+    answer("POST", PODS, "", 403, "{\"reason\":\"Forbidden\",\"details\":{\"causes\":[{\"reason\":\"NamespaceTerminating\"}]}}");
     unit_pass(&f, 10);
     assert_null(strstr(unit_write(&f, "PUT", STATUS)->body, "ReplicaFailure"));
     assert_string_equal(f.events, "");
