@@ -8,6 +8,7 @@ import cluster
 import emulation
 import hosts
 from beds import FIRST
+from waiting import until
 
 BOOT_SECONDS = 150
 
@@ -74,6 +75,9 @@ class Appliances(hosts.Hosts):
         return "".join(re.findall(r"\[ *\d+\.\d+\] .*\n", super().log(name, 100000))[-lines:])
 
     def stop(self, name: str = FIRST, seconds: int = BOOT_SECONDS) -> None:
+        def this_boot() -> str:
+            return self.console(name).rpartition("boot: mounted")[2]
+        until(this_boot, lambda log: "boot: Ready" in log, seconds)  # the API is ready before the button has its driver
         cluster.press_power_button(f"{self.host(name).dir}/qmp")
         self.host(name).process.wait(seconds)
 
