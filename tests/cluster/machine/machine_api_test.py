@@ -5,6 +5,7 @@ kubelet: the test plays their appliances, with the permissions of their nodes. N
 import json
 import os
 import re
+import subprocess
 import sys
 import uuid
 from concurrent.futures import ThreadPoolExecutor
@@ -325,6 +326,9 @@ def reset_leader(h: Cluster) -> None:
 def reset_last(h: Cluster) -> None:
     accepted(h.power(h.at, "reboot?dryRun=All"), "only control plane node")
     rejected(h.power(h.at, "reset", nodeUID=h.uid(h.at)), "last control plane node")
+    said = subprocess.run([h.binary, "reset", h.at, "--yes", "--kubeconfig", h.kubeconfig(h.at), "--server", h.host(h.at).api],
+                          capture_output=True, text=True, timeout=DEADLINE).stderr
+    expect(re.search(f"cannot reset node {h.at}: it is the last .*To proceed anyway, use --force$", said), said)
     accepted(h.power(h.at, "reset", nodeUID=h.uid(h.at), force=True), "forced: it is the last")
     h.advance(h.at, "Leaving")
     until(lambda: not h.api(h.at).find("node", h.at))
