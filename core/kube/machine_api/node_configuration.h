@@ -1,7 +1,7 @@
 /*
  * Which NodeConfigurations apply to a node, for the API server and the controllers.
  *
- * The controller (ctl/configuration) writes a request with a revision into NodeMachine's
+ * The controller (controllers/configuration) writes a request with a revision into NodeMachine's
  * spec.configuration. The node (machine/agent/configuration.c) reads its layers from the
  * subresource nodemachines/layers, so no NodeMachine holds a secret, and reports in
  * status.configuration:

@@ -1,5 +1,5 @@
 /* DynamicResources: places a pod on a node where its ResourceClaims are or can be allocated. The
- * allocator is in sched/devices. */
+ * allocator is in controlplane/scheduler/devices. */
 #include "controlplane/scheduler/devices/binding_conditions.h"
 #include "controlplane/scheduler/devices/extended_claim.h"
 #include "controlplane/scheduler/devices/reservation.h"
