@@ -60,6 +60,13 @@ static bool compare(struct csi_in_use *u, const struct map *in_use, const struct
     return listed == count && listed == in_use->count;
 }
 
+/* A repeated write may change nothing, and then no event of the Node follows. */
+static void on_written(void *csi, const struct client_reply *r)
+{
+    if (r->rc == 0)
+        csi_in_use_update(csi);
+}
+
 static void sync_status(void *ctx)
 {
     struct csi_in_use *u = ctx;
@@ -79,7 +86,7 @@ static void sync_status(void *ctx)
                          compare(u, &in_use, &attached);
     /* A list in another order is correct, too. */
     node_writer_sync(&u->writer, &a, node,
-                     correct ? json_new(&a, JSON_OBJECT) : status_patch(u, &a), NULL);
+                     correct ? json_new(&a, JSON_OBJECT) : status_patch(u, &a), on_written);
     map_done(&in_use, NULL);
     map_done(&attached, NULL);
 }

@@ -149,6 +149,19 @@ static void volumes_stay_in_use_until_the_records_are_read(void **state)
     assert_false(f->volumes[0].attached);
 }
 
+static void a_volume_is_staged_if_the_repeated_write_of_volumes_in_use_changes_nothing(void **state)
+{
+    (void)state;
+    install("", "ReadWriteOnce");
+    w.api.loses_responses = w.api.skips_no_ops = true;
+    start_pod("a", 0);
+    assert_true(f->volumes[0].attached);
+    assert_int_equal(f->calls[CSI_STAGE], 0);
+    w.api.loses_responses = false;
+    world_run(&w, 5 * SECOND);
+    assert_string_equal(PHASE("a"), "Running");
+}
+
 static void a_wiped_node_without_drivers_clears_volumes_in_use(void **state)
 {
     (void)state;
@@ -425,6 +438,7 @@ int main(void)
         T(failures_back_off_to_two_minutes_and_a_rejected_call_is_not_reversed),
         T(a_volume_that_the_driver_no_longer_knows_is_released_unless_mounted),
         T(volumes_stay_in_use_until_the_records_are_read),
+        T(a_volume_is_staged_if_the_repeated_write_of_volumes_in_use_changes_nothing),
         T(a_wiped_node_without_drivers_clears_volumes_in_use),
         T(containers_restart_without_the_driver_after_a_restart_of_the_kubelet),
         T(a_volume_that_was_detached_by_force_is_staged_again),

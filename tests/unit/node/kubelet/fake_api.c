@@ -216,8 +216,12 @@ static void patch(struct fake_call *c, struct fake_object *o)
     }
     check_fields(&a, o->resource, tree);
     json_write(&b, tree);
-    put(api, o->resource, o->namespace, o->name, buf_cstr(&b));
-    answer(c, 200, o->json);
+    if (!api->skips_no_ops || !cstr_eq(buf_cstr(&b), o->json))
+        put(api, o->resource, o->namespace, o->name, buf_cstr(&b));
+    if (api->loses_responses)
+        answer_status(c, 504, "Timeout");
+    else
+        answer(c, 200, o->json);
 }
 
 /* What the controller of another role does. */

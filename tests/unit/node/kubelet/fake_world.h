@@ -40,6 +40,8 @@ struct fake_api {
     bool expires_watches; /* one that would miss a change gets 410; else it misses it */
     struct map changed;   /* resource -> the revision of its last change */
     const char *rejects; /* a patch whose body has this text is forbidden; or NULL */
+    bool loses_responses; /* a patch is applied, but gets 504 */
+    bool skips_no_ops;    /* a patch that changes nothing causes no new version and no event */
     unsigned tokens;
     const char *pod_range; /* what the node controller gives a new node at once; NULL: nothing yet */
 };
