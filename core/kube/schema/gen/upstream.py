@@ -19,7 +19,7 @@ import retired
 
 HERE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..")
 TABLE, GO = os.path.join(HERE, "kubernetes-api.tsv"), os.path.join(HERE, "go-fields.tsv")
-VERSION = os.path.join(HERE, "..", "base", "kubernetes.h")
+VERSION = os.path.join(HERE, "..", "..", "lib", "base", "kubernetes.h")
 META = "io.k8s.apimachinery.pkg.apis.meta.v1."
 # Types whose JSON is not what their Go struct says.
 SPECIAL = {
