@@ -314,7 +314,7 @@ def all_resources(c: Cluster) -> dict[tuple[str, str], tuple[bool, list[str]]]:
     for version in "v1", *(v["groupVersion"] for group in c.api().call("GET", "/apis")["groups"] for v in group["versions"]):
         for entry in c.api().call("GET", root_of(version))["resources"]:
             found[version, entry["name"]] = entry["namespaced"], entry["verbs"]
-    for file in CORE.glob("schema/*.tsv"):
+    for file in CORE.glob("kube/schema/*.tsv"):
         for group, version, name, scope, verbs in re.findall(r"(?m)^R\t(\S+)\t(\S+)\t(\S+)\t\S+\t(\S+)\t(\S+)", file.read_text()):
             found[f"{group}/{version}".removeprefix("-/"), name] = scope == "ns", verbs.split(",")
     return found
