@@ -149,6 +149,9 @@ static void announced(void *ctx, const struct client_reply *r)
 {
     struct tunnel_manager *o = ctx;
     o->turned &= r->rc < 0;
+    /* A repeated write may change nothing, and then no event of the Node follows. */
+    if (r->rc == 0 && !loop_timer_armed(&o->timer))
+        later(o, RETRY_MS);
 }
 
 static void put_note(struct arena *a, struct json *notes, const char *name, const char *value)
