@@ -9,7 +9,7 @@ static void update_trust(void *ctx, const struct store_event *e)
     (void)e;
     if (!format_allows(store_format(p->store), GATE_PROXY_CA))
         keys_client_set_proxy_trust(p->keys, KEYS_PROXY_TRUST_CLUSTER_CA);
-    else if (store_format_is_initial(p->store))
+    else if (format_allows(store_format_initial(p->store), GATE_PROXY_CA))
         keys_client_set_proxy_trust(p->keys, KEYS_PROXY_TRUST_OWN_CA);
     else
         keys_client_set_proxy_trust(p->keys, KEYS_PROXY_TRUST_EITHER);

@@ -6,6 +6,9 @@
 #include "lib/base/log.h"
 #include "lib/release/version.h"
 
+/* A copy of the format that a cluster was created with, made when that is raised. */
+#define INITIAL_KEY "!initial-format"
+
 uint32_t store_format_of(const struct store_value *v)
 {
     int64_t format;
@@ -29,6 +32,13 @@ bool store_format_is_initial(struct store *s)
     const struct store_value *format = store_get(s, STR(STORE_FORMAT_KEY));
     const struct store_value *first = store_get(s, STR("/core/namespaces/kube-system"));
     return format && (!first || format->mod_revision < first->create_revision);
+}
+
+uint32_t store_format_initial(struct store *s)
+{
+    if (store_format_is_initial(s))
+        return store_format(s);
+    return store_format_of(store_get(s, STR(INITIAL_KEY)));
 }
 
 int store_format_check(struct store *s, struct err *err)
@@ -66,8 +76,12 @@ static int raise_format(void *ctx, uint32_t format)
     const struct store_compare unchanged = {.kind = STORE_COMPARE_MOD_REVISION,
                                             .key = STR(STORE_FORMAT_KEY),
                                             .revision = v ? v->mod_revision : 0};
-    const struct store_op put = {.key = STR(STORE_FORMAT_KEY), .value = str_of(text)};
-    return store_txn(s, &unchanged, 1, &put, 1, raised, s);
+    struct store_op puts[2];
+    size_t count = 0;
+    if (store_format_is_initial(s))
+        puts[count++] = (struct store_op){.key = STR(INITIAL_KEY), .value = store_value_bytes(v)};
+    puts[count++] = (struct store_op){.key = STR(STORE_FORMAT_KEY), .value = str_of(text)};
+    return store_txn(s, &unchanged, 1, puts, count, raised, s);
 }
 
 int store_format_init(struct store *s)

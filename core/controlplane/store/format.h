@@ -12,6 +12,8 @@
 uint32_t store_format(struct store *s);
 /* Whether the cluster was created with its current format. */
 bool store_format_is_initial(struct store *s);
+/* The format that it was created with; 1 if a release before 0.5.0 has raised that. */
+uint32_t store_format_initial(struct store *s);
 /* -E_UNSUPPORTED, with the remedy: this release cannot read the store's format. */
 int store_format_check(struct store *s, struct err *err) MUST_CHECK;
 /* For the leader, before its first write: a store that is still empty gets the newest format. */

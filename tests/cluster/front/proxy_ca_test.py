@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The front proxy's own CA, in a new cluster and in one that is restored from a backup of 0.3.0.
+"""The front proxy's own CA, in a new cluster and in those restored from backups of 0.3.0 and 0.4.0.
 tests/cluster/access/ca_rotation_test.py has several control plane nodes."""
 
 import http.client
@@ -68,11 +68,11 @@ def a_restart_keeps_the_ca_and_reverts_an_edit(c: Control) -> None:
     until(lambda: server.accepts(c.api))
 
 
-def restore(c: Control, backup: str = "sealed.backup", config: str = "") -> None:
+def restore(c: Control, backup: str = "sealed.backup", config: str = "", release: str = "0.3.0") -> None:
     c.stop()
     for path in (path for path in Path(c.data).iterdir() if path.name not in ("keelson", "log")):
         shutil.rmtree(path) if path.is_dir() else path.unlink()
-    subprocess.run(["tar", "-C", c.data, "-xJf", HERE.parent / "store/released-0.3.0.tar.xz", backup], check=True)
+    subprocess.run(["tar", "-C", c.data, "-xJf", HERE.parent / f"store/released-{release}.tar.xz", backup], check=True)
     Path(c.data, "keelson.yaml").write_text("name: restored\nbackup: {passphrase: a passphrase for tests}\n" + config)
     c.options = ("--config", c.data + "/keelson.yaml", "--restore", f"{c.data}/{backup}", "--peer-listen", "127.0.0.1:2380")
     c.start()
@@ -132,6 +132,22 @@ def a_ca_that_cannot_cross_sign_signs_for_the_front_proxy_until_the_switch(c: Co
     until(lambda: server.accepts(c.api))
 
 
+def a_cluster_that_began_with_the_two_cas_apart_keeps_them_so_in_a_later_format(c: Control) -> None:
+    def raises() -> int:
+        return Path(c.data, "log").read_text().count("the stored format is now")
+
+    before = raises()
+    restore(c, release="0.4.0")
+    raise_format(c)
+    until(raises, lambda now: now > before)
+    c.stop()
+    c.options = ("--config", c.data + "/keelson.yaml", "--peer-listen", "127.0.0.1:2380")
+    c.start()  # no certificate from before is in use
+    until(lambda: server.accepts(c.api))
+    server.loaded[PROXY_CA] = server.loaded[CLIENT_CA]
+    expect(not server.accepts(c.api), "the front proxy's certificate is one of the cluster CA")
+
+
 if __name__ == "__main__":
     host_node.enter_namespace()
     host_node.make_link()
@@ -140,4 +156,5 @@ if __name__ == "__main__":
         a_new_cluster_keeps_the_two_cas_apart, a_restart_keeps_the_ca_and_reverts_an_edit,
         a_backup_of_the_last_release_starts_with_the_cluster_ca, the_new_format_switches_the_ca_under_a_running_server,
         a_rotation_ends_the_chain_to_the_cluster_ca, a_rotation_before_the_switch_stores_nothing_new,
-        a_ca_that_cannot_cross_sign_signs_for_the_front_proxy_until_the_switch)])
+        a_ca_that_cannot_cross_sign_signs_for_the_front_proxy_until_the_switch,
+        a_cluster_that_began_with_the_two_cas_apart_keeps_them_so_in_a_later_format)])

@@ -43,6 +43,34 @@ static void an_older_release_refuses_a_raised_format(void **state)
     sim_disk_free(disk);
 }
 
+/* Creates a cluster with that format, raises it twice, and restarts it. */
+static uint32_t initial_format_after_upgrades(uint32_t format)
+{
+    struct sim_disk *disk = sim_disk_new(1);
+    struct sim_node node;
+    node_init(&node);
+    assert_int_equal(node_open(&node, sim_disk_port(disk)), 0);
+    raise_to(&node, format);
+    assert_int_equal(node_put(&node, "/core/namespaces/kube-system", "{}"), 0);
+    assert_int_equal(store_format_initial(node.store), format);
+    raise_to(&node, format + 1);
+    raise_to(&node, format + 2);
+    node_close(&node);
+    assert_int_equal(node_open(&node, sim_disk_port(disk)), 0);
+    const uint32_t initial = store_format_initial(node.store);
+    node_close(&node);
+    node_done(&node);
+    sim_disk_free(disk);
+    return initial;
+}
+
+static void the_initial_format_outlasts_upgrades(void **state)
+{
+    (void)state;
+    assert_int_equal(initial_format_after_upgrades(1), 1);
+    assert_int_equal(initial_format_after_upgrades(4), 4);
+}
+
 static uint64_t snapshots_after_a_write(struct sim_node *node)
 {
     struct store_stats stats;
@@ -98,6 +126,7 @@ static void that_snapshot_is_retried(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(an_older_release_refuses_a_raised_format),
+                                       cmocka_unit_test(the_initial_format_outlasts_upgrades),
                                        cmocka_unit_test(a_raised_format_causes_one_snapshot),
                                        cmocka_unit_test(that_snapshot_is_retried)};
     return cmocka_run_group_tests(tests, NULL, NULL);
