@@ -423,7 +423,7 @@ def it_needs_no_root(bed: Bed) -> None:
 
 def a_real_cluster_cannot_be_loosened(bed: Bed) -> None:
     sources = [path for path in (TOP / "core").rglob("*.c") if re.search(r"(\.|->)envtest = ", path.read_text())]
-    assert sorted(str(path.relative_to(TOP)) for path in sources) == ["core/controlplane/api/api.c", "core/cmd/envtest/server.c"], sources
+    assert sorted(str(path.relative_to(TOP)) for path in sources) == ["core/cmd/envtest/server.c", "core/controlplane/api/api.c"], sources
     run = [str(bed.keelson), "run", "--role", "control", "--data", str(bed.dir / "data"), "--listen", f"127.0.0.1:{envtest.free_port()}"]
     configs: list[Object] = [{"envtest": {}}, {"api": {"envtest": {"always_allow": True}}}]
     for words in (["--authorization-mode", "AlwaysAllow"], ["--client-ca-file", "x"], ["--disable-admission-plugins", "PodSecurity"],
