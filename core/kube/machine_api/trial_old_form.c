@@ -100,12 +100,14 @@ enum trial_reason trial_old_form_reason(const struct json *status)
 {
     const struct str message = json_path_str(status, "message");
     const ptrdiff_t at = str_find(message, STR(AWAITS_WORKLOADS));
+    const bool on_trial = str_is(json_path_str(status, "phase"), "Trial");
     if (str_starts(message, STR("rebooting")))
         return TRIAL_REASON_REBOOTING;
     /* After the trial, the message of its last check follows other words. */
-    if (at < 0 || (at > 0 && str_is(json_path_str(status, "phase"), "Trial")))
-        return str_find(message, STR("node is shutting down")) >= 0 ? TRIAL_REASON_SHUTTING_DOWN
-                                                                    : TRIAL_REASON_OTHER;
+    if (at < 0 || (at > 0 && on_trial))
+        return on_trial && str_find(message, STR("node is shutting down")) >= 0
+                   ? TRIAL_REASON_SHUTTING_DOWN
+                   : TRIAL_REASON_OTHER;
     const struct str check = str_make(message.p + at, message.n - (size_t)at);
     if (str_starts(check, STR(AWAITS_WORKLOADS ",")))
         return TRIAL_REASON_LEADER_SILENT;
