@@ -176,14 +176,19 @@ def wait_kubelets(api: Api) -> None:
         retry(lambda: api.text(f"/api/v1/nodes/{node['metadata']['name']}/proxy/healthz"))
 
 
+def pack_image(name: str, archive: str | Path) -> None:
+    """Writes an image of tests/lib/images/make as an archive."""
+    images = BUILD / "test-images"
+    subprocess.run([TOP / "tests/lib/images/make", images], check=True, stdout=subprocess.DEVNULL, stdin=subprocess.DEVNULL, timeout=DEADLINE)
+    subprocess.run(["tar", "-C", images / name, "-cf", archive, "."], check=True)
+
+
 def load_images(binary: str | Path, kubeconfig: str | Path, *names: str) -> None:
     """Gives each node images of tests/lib/images/make, or DEFAULT_IMAGES."""
     wait_kubelets(Api(kubeconfig))
-    images = BUILD / "test-images"
-    subprocess.run([TOP / "tests/lib/images/make", images], check=True, stdout=subprocess.DEVNULL, stdin=subprocess.DEVNULL, timeout=DEADLINE)
     for name in names or DEFAULT_IMAGES:
         with tempfile.NamedTemporaryFile(suffix=".tar") as archive:
-            subprocess.run(["tar", "-C", images / name, "-cf", archive.name, "."], check=True)
+            pack_image(name, archive.name)
             subprocess.run([binary, "image", "load", "--kubeconfig", kubeconfig, archive.name], check=True, stdout=subprocess.DEVNULL,
                            timeout=300)
 

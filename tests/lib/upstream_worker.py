@@ -88,6 +88,7 @@ class Worker:
 
     def load(self, image: str) -> None:
         """containerd needs a name with a host."""
+        beds.pack_image(image, f"{self.h.dir}/{image}.tar")
         self.run(f"mkdir {image}; tar -C {image} -xf {self.h.dir}/{image}.tar")
         index = json.loads((self.dir / image / "index.json").read_text())
         index["manifests"][0]["annotations"] = {"io.containerd.image.name": f"images.test/{image}:latest"}

@@ -9,6 +9,7 @@ import sys
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
+import beds  # noqa: E402
 import hosts  # noqa: E402
 import incidents  # noqa: E402
 import layers  # noqa: E402
@@ -93,6 +94,7 @@ def mounted_users(h: hosts.Hosts) -> None:
 
 def other_kubelets(h: hosts.Hosts) -> None:
     h.api().create(thing("Node", "other", status={"nodeInfo": {"containerRuntimeVersion": "containerd://2.1.0"}}))
+    beds.pack_image("busybox", f"{h.dir}/busybox.tar")
     done = subprocess.run([h.binary, "image", "load", "--kubeconfig", h.kubeconfig("node1"), f"{h.dir}/busybox.tar"],
                           capture_output=True, text=True, check=False)
     expect(done.returncode == 0 and "node2: " in done.stdout and "skipping node other" in done.stderr, str(done))
