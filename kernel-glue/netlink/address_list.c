@@ -49,6 +49,20 @@ static uint32_t get_u32(struct str payload, size_t fixed_bytes, uint16_t type)
     return v;
 }
 
+/* Each router advertisement of a prefix clears IFA_F_DEPRECATED for a moment, even if the prefix is
+ * still deprecated. The preferred lifetime stays 0. */
+static bool is_deprecated(const struct ifaddrmsg *info, struct str payload)
+{
+    const struct str value = netlink_attribute(payload, sizeof *info, IFA_CACHEINFO);
+    struct ifa_cacheinfo lifetimes;
+    if (info->ifa_flags & IFA_F_DEPRECATED)
+        return true;
+    if (value.n != sizeof lifetimes)
+        return false;
+    memcpy(&lifetimes, value.p, sizeof lifetimes);
+    return lifetimes.ifa_prefered == 0;
+}
+
 static bool parse_address(struct str payload, struct host_address *a)
 {
     struct ifaddrmsg info;
@@ -63,7 +77,7 @@ static bool parse_address(struct str payload, struct host_address *a)
     *a = (struct host_address){.prefix = {{.family = ip.n == 4 ? 4 : 6}, info.ifa_prefixlen},
                                .flags = (f & IFA_F_PERMANENT ? 0u : ADDRESS_DYNAMIC) |
                                         (f & IFA_F_SECONDARY ? first_bit : 0u) |
-                                        (f & IFA_F_DEPRECATED ? ADDRESS_DEPRECATED : 0u) |
+                                        (is_deprecated(&info, payload) ? ADDRESS_DEPRECATED : 0u) |
                                         (f & IFA_F_TENTATIVE ? ADDRESS_TENTATIVE : 0u) |
                                         (f & IFA_F_DADFAILED ? ADDRESS_DUPLICATE : 0u),
                                .link_flags = HOST_LINK_DOWN, /* until its link is listed */

@@ -5,6 +5,10 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <net/if.h>
+#include <netinet/icmp6.h>
+#include <poll.h>
+#include <unistd.h>
 
 #include "drivers/loop/epoll.h"
 #include "drivers/netif/address_watch.h"
@@ -107,16 +111,60 @@ static void ports_and_routes_describe_a_link(void **state)
     UNTIL(!find("198.51.100.2"));
 }
 
+static void expect_no_read(void)
+{
+    do {
+        assert_true(loop_turn(loop, 0) >= 0);
+        assert_false(loop_timer_armed(&watch.timer));
+    } while (recv(watch.fd, &(char){0}, 1, MSG_PEEK | MSG_DONTWAIT) > 0);
+}
+
 static void pods_and_renewals_cause_no_read(void **state)
 {
     (void)state;
     sh("set -e; ip link add pod up type veth; ip addr add fe80::1/64 dev pod;"
        "ip route add 10.244.0.2 dev pod; ip link del pod;"
        "ip addr change 192.0.2.2/24 dev eth0 valid_lft 990 preferred_lft 990");
-    do {
-        assert_true(loop_turn(loop, 0) >= 0);
-        assert_false(loop_timer_armed(&watch.timer));
-    } while (recv(watch.fd, &(char){0}, 1, MSG_PEEK | MSG_DONTWAIT) > 0);
+    expect_no_read();
+}
+
+static void advertise_deprecated_prefix(void)
+{
+    const struct {
+        struct nd_router_advert router;
+        struct nd_opt_prefix_info prefix;
+    } packet = {.router = {.nd_ra_type = ND_ROUTER_ADVERT},
+                .prefix = {.nd_opt_pi_type = ND_OPT_PREFIX_INFORMATION,
+                           .nd_opt_pi_len = 4,
+                           .nd_opt_pi_prefix_len = 64,
+                           .nd_opt_pi_flags_reserved = ND_OPT_PI_FLAG_AUTO,
+                           .nd_opt_pi_valid_time = htonl(3600),
+                           .nd_opt_pi_prefix.s6_addr = {0xfd, 0x03}}};
+    const struct sockaddr_in6 all_nodes = {.sin6_family = AF_INET6,
+                                           .sin6_addr.s6_addr = {0xff, 0x02, [15] = 1},
+                                           .sin6_scope_id = if_nametoindex("far")};
+    const int fd = socket(AF_INET6, SOCK_RAW, IPPROTO_ICMPV6);
+    assert_int_equal(setsockopt(fd, IPPROTO_IPV6, IPV6_MULTICAST_HOPS, &(int){255}, sizeof(int)),
+                     0);
+    assert_int_equal(
+        sendto(fd, &packet, sizeof packet, 0, (const void *)&all_nodes, sizeof all_nodes),
+        sizeof packet);
+    close(fd);
+}
+
+static void an_advertisement_does_not_revive_a_deprecated_address(void **state)
+{
+    (void)state;
+    sh("set -e; cd /proc/sys/net/ipv6/conf; echo 0 >far/accept_ra; echo 2 >eth0/accept_ra;"
+       "echo 1 >eth0/accept_ra_from_local; ip addr add fe80::1/64 dev far nodad;"
+       "for i in eth0 far; do until ip -6 addr show dev $i | grep -q ff:fe; do sleep 0.1; done; "
+       "done");
+    advertise_deprecated_prefix();
+    UNTIL(count_with(ADDRESS_DEPRECATED) && !count_with(ADDRESS_TENTATIVE) &&
+          !loop_timer_armed(&watch.timer));
+    advertise_deprecated_prefix();
+    assert_int_equal(poll(&(struct pollfd){watch.fd, POLLIN, 0}, 1, TEST_DEADLINE_MS), 1);
+    expect_no_read();
 }
 
 static void lost_notifications_cause_a_read(void **state)
@@ -135,6 +183,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(addresses_have_their_flags, setup, teardown),
         cmocka_unit_test_setup_teardown(ports_and_routes_describe_a_link, setup, teardown),
         cmocka_unit_test_setup_teardown(pods_and_renewals_cause_no_read, setup, teardown),
+        cmocka_unit_test_setup_teardown(an_advertisement_does_not_revive_a_deprecated_address,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(lost_notifications_cause_a_read, setup, teardown)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
