@@ -120,9 +120,19 @@ static void expire_power_request(struct write *w)
     json_set_cstr(w->a, power, "message", "the node did not receive the request in time");
 }
 
+/* A client with the types of release 0.4.0 omits spec.trial from a PUT. Without it, the node would
+ * confirm without a verdict, so only a patch removes it. */
+static void keep_trial(struct write *w)
+{
+    const struct json *trial = json_path(w->old, "spec.trial");
+    if (trial && !json_path(w->object, "spec.trial") && cstr_eq(w->r->url.verb, "update"))
+        json_set(w->a, json_object_at(w->a, w->object, "spec"), "trial", json_clone(w->a, trial));
+}
+
 static void prepare_update(struct write *w)
 {
     expire_power_request(w);
+    keep_trial(w);
     /* Nodes do not know the cluster's format, so these are dropped, as an older server does. */
     if (!format_allows(store_format(w->api->store), GATE_TYPED_TRIALS)) {
         json_remove(json_path(w->object, "status.release"), "reason");

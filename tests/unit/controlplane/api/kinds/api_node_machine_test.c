@@ -120,6 +120,24 @@ static void a_typed_trial_is_stored_only_once_no_member_can_roll_back(void **sta
                    "spec.trial.verdict.sequence");
 }
 
+static void an_update_by_a_client_that_knows_no_trial_keeps_it(void **state)
+{
+    struct fixture *f = *state;
+    const struct stored_format format = store_format_port(f->node.store);
+    add_machine(f);
+    assert_int_equal(format.raise(format.ctx, 5), 0);
+    fixture_turn(f, 20);
+    expect(put_trial(f, "\"subject\":\"release\",\"request\":\"u\""), 200);
+    struct answer *a =
+        ask(f, "PUT", MACHINES "/n", "{\"metadata\":{\"name\":\"n\",\"labels\":{\"a\":\"b\"}}}");
+    assert_string_equal(at(a, "metadata.labels.a"), "b");
+    assert_string_equal(at(a, "spec.trial.request"), "u");
+    a = ask_with(f, NULL, "PATCH", MACHINES "/n", "application/merge-patch+json", NULL,
+                 "{\"spec\":{\"trial\":null}}");
+    expect(a, 200);
+    assert_string_equal(at(a, "spec.trial.request"), "");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup_boot, fixture_teardown)
 
 int main(void)
@@ -129,6 +147,7 @@ int main(void)
         TEST(a_request_that_is_accepted_in_time_does_not_expire),
         TEST(a_forced_request_replaces_one_that_waits_for_pods),
         TEST(a_typed_trial_is_stored_only_once_no_member_can_roll_back),
+        TEST(an_update_by_a_client_that_knows_no_trial_keeps_it),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
