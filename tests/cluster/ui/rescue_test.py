@@ -87,7 +87,8 @@ class Node(hosts.Hosts):
     def download(self, name: str) -> Path:
         self.page.until("const b = [...document.querySelectorAll('button')].find(b => b.ariaLabel === arguments[0]); b?.click(); return b",
                         f"Download {name}")
-        until((self.downloads / name).exists, what=f"the download of {name}")
+        until(lambda: (os.listdir(self.downloads), self.page.run("return document.body.innerText")),
+              lambda seen: name in seen[0], what=f"the download of {name}")
         return self.downloads / name
 
 
