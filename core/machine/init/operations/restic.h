@@ -1,19 +1,31 @@
 /*
- * One step of a volume backup or restore (drivers/restic/restic.h). The input is the supervisor's
- * `outbound` settings, if there are any. -E_BUSY while another step runs on this node.
+ * One step of a volume job (drivers/restic/restic.h). The input is the supervisor's `outbound`
+ * settings, if there are any.
  *
- * The arguments are a job of controlplane/api/machine/volume_job.c, with `node`, with `keepBytes`
- * of the system disk, with `diskPath` if the target is a data disk, and with an `action`:
+ * The arguments are a job of controlplane/api/machine/volume_job_route.c: backup, cluster,
+ * memoryMiB, keep, the target (s3, disk or hostPath) and secrets. The node adds `node`, `keepBytes`
+ * of the system disk, `diskPath` if the target is a data disk, and an `action`:
  *
- *   open
- *   backup   path, namespace, claim, volume, live, copiedSeconds
+ *   open     hasBackups: the repository must exist already if its disk may not be mounted
+ *   backup   path, namespace, claim, volume, live, copiedSeconds, time, attempt, retry, force
  *                            -> snapshot, sizeBytes, addedBytes, warning, sameDisk
- *   commit   snapshots, incomplete, retry, forget   -> warning
- *   restore  path, sizeBytes, make, encryption      -> time
+ *   commit   snapshots, time, retry, incomplete
+ *   expire                   forgets what `keep` no longer needs, and frees its space
+ *   verify   part, parts     -> damaged, warning. It reads that part of the data, from 1; parts 0:
+ *                            none. Damage is no failure: the warning describes it, and what is lost
+ *                            has left the index, so that a backup with `force` stores it again
+ *   list     namespace, claim    -> points, as restic_points gives them (lib/codec/restic_output.h);
+ *                            none if the target can be read and has no such repository
+ *   restore  snapshot, namespace, claim, part, path, sizeBytes, make, encryption    -> warning
+ *   stop     lane: "read" or "write". Ends that lane's step, which fails. It needs no other argument
  *
- * A restore of a whole volume fills the staging directory of an import, for
- * OPERATION_FINISH_IMPORT. A `part` is staged inside the volume, because a directory cannot leave
- * its project quota, and replaced at once.
+ * `list` and `restore` are the read lane, and the others the write lane. One step of each lane can
+ * run at a time: -E_BUSY. A step that makes no progress for some minutes fails with -E_TIMEOUT and
+ * restic's last complaint.
+ *
+ * `attempt` is 16 hexadecimal digits, the same for the volumes of one copy. A restore changes
+ * nothing that pods see: it fills the volume's staging directory, for
+ * node/kubelet/volumes/replaced.h.
  */
 #ifndef INIT_OPERATIONS_RESTIC_H
 #define INIT_OPERATIONS_RESTIC_H
