@@ -28,6 +28,11 @@ enum deleted_volume_action {
     DELETED_VOLUME_SET_RECORD,
     DELETED_VOLUME_RESTORE, /* -E_EXISTS: the volume has a directory again */
     DELETED_VOLUME_PURGE,
+    /* See replaced_volume.h. The first two list what they keep, and fail with -E_NOT_FOUND if
+     * nothing is staged, or kept. */
+    DELETED_VOLUME_REPLACE,
+    DELETED_VOLUME_UNDO,
+    DELETED_VOLUME_DISCARD, /* removes what is staged */
     DELETED_VOLUME_ACTIONS
 };
 
@@ -37,6 +42,7 @@ enum deleted_volume_field {
     DELETED_VOLUME_FIELD_BYTES = 1,
     DELETED_VOLUME_FIELD_INODES,
     DELETED_VOLUME_FIELD_RECORD,
+    DELETED_VOLUME_FIELD_UNDO_PART, /* only for what DELETED_VOLUME_UNDO would bring back */
     DELETED_VOLUME_FIELD_NAME,
 };
 

@@ -11,6 +11,7 @@
 #include "drivers/restic/sandbox.h"
 #include "drivers/volume/data_disk_dir.h"
 #include "drivers/volume/local.h"
+#include "drivers/volume/staging.h"
 #include "kernel-glue/abi/path.h"
 #include "lib/base/log.h"
 #include "lib/codec/names.h"
@@ -19,9 +20,8 @@
 #include "lib/port/fd.h"
 #include "lib/port/file.h"
 
-#define WORK_DIR     "restic"         /* in the data directory, while a step runs */
-#define DISK_DIR     "volume-backups" /* in the mount point of a data disk */
-#define PART_STAGING ".keelson-restore"
+#define WORK_DIR "restic"         /* in the data directory, while a step runs */
+#define DISK_DIR "volume-backups" /* in the mount point of a data disk */
 
 enum { MAX_CA_BYTES = 4 * 1024 * 1024, MAX_HOST_NAME_BYTES = 64 };
 
@@ -246,44 +246,8 @@ static int restore_into(struct run *r, struct str directory, struct err *err)
                : rc;
 }
 
-static int replace_part(int parent_fd, const char *staged, const char *name, struct err *err)
-{
-    struct stat st;
-    if (fstatat(parent_fd, staged, &st, AT_SYMLINK_NOFOLLOW) < 0)
-        return err_set(err, E_NOT_FOUND, "that backup does not have spec.path");
-    int rc = path_exchange(parent_fd, staged, name);
-    if (rc == -E_NOT_FOUND)
-        rc = file_rename(parent_fd, staged, name);
-    return rc < 0 || fsync(parent_fd) < 0 ? err_set_errno(err, "cannot replace %s", name) : 0;
-}
-
-static int restore_part(struct run *r, int volume_fd, const char *part, struct err *err)
-{
-    CLEANUP_FD int parent_fd = -1;
-    const char *slash = strrchr(part, '/'), *name = slash ? slash + 1 : part;
-    const char *parent = slash ? arena_strndup(r->a, part, (size_t)(slash - part)) : ".";
-    const char *staged = arena_printf(r->a, PART_STAGING "/%s", name);
-    if (!parent || !staged || !name[0] || cstr_eq(name, ".") || cstr_eq(name, "..") ||
-        cstr_eq(name, PART_STAGING))
-        return err_set(err, E_INVALID, "%s cannot be restored by itself", part);
-    if (path_open_plain(volume_fd, parent, O_RDONLY | O_DIRECTORY, true, &parent_fd) < 0)
-        return err_set_errno(err, "restore %s instead, which the volume lacks as a directory",
-                             parent);
-    if (path_remove_tree(parent_fd, PART_STAGING) < 0)
-        return err_set_errno(err, "cannot remove %s/" PART_STAGING, parent);
-    int rc = file_make_dir(parent_fd, PART_STAGING, 0700, (uid_t)-1, &r->sandbox.volume_fd, err);
-    if (rc == 0)
-        rc = restore_into(r, str_of(slash ? parent : ""), err);
-    if (rc == 0)
-        rc = replace_part(parent_fd, staged, name, err);
-    if (path_remove_tree(parent_fd, PART_STAGING) < 0)
-        log_warn("cannot remove %s/%s/" PART_STAGING, text(r, "path"), parent);
-    return rc;
-}
-
 static int restore(struct run *r, struct err *err)
 {
-    CLEANUP_FD int volume_fd = -1;
     const struct json *arguments = r->call->arguments;
     const struct runtime_volume v = {
         .kind = RUNTIME_VOLUME_PATH,
@@ -291,12 +255,11 @@ static int restore(struct run *r, struct err *err)
         .make = json_path_bool(arguments, "make", false),
         .size_limit_bytes = json_path_i64(arguments, "sizeBytes", 0),
         .encryption = (enum runtime_encryption)json_path_i64(arguments, "encryption", 0)};
+    const char *part = text(r, "part"), *slash = strrchr(part, '/');
     int rc = name_volume(r, err);
-    if (rc == 0 && text(r, "part")[0] && (rc = open_volume(r, &v, &volume_fd, err)) == 0)
-        return restore_part(r, volume_fd, text(r, "part"), err);
-    if (rc < 0 || (rc = local_volume_open_staging(&r->volumes, &v, &r->sandbox.volume_fd, err)) < 0)
+    if (rc < 0 || (rc = volume_staging_open(&r->volumes, &v, part, &r->sandbox.volume_fd, err)) < 0)
         return rc;
-    return restore_into(r, STR(""), err);
+    return restore_into(r, str_make(part, slash ? (size_t)(slash - part) : 0), err);
 }
 
 static void put_text(struct run *r, const char *name, const char *bytes, size_t size)
