@@ -13,6 +13,7 @@
 #include "lib/base/assert.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/restic_output.h"
+#include "lib/codec/restic_snapshots.h"
 #include "lib/codec/time.h"
 
 enum {
@@ -401,22 +402,6 @@ static const char *include(const struct restic_call *c, const char *part)
     return escaped ? arena_printf(c->arena, "--include=%s/%s", c->path, escaped) : NULL;
 }
 
-/* This cluster's own come first: a cluster restored from it may write to the same repository. */
-static int find_snapshot(const struct restic_call *c, const struct json *snapshots,
-                         const struct json **ret_snapshot, struct err *err)
-{
-    const struct restic_selection selection = {str_of(text(c, "backup")), str_of(c->path),
-                                               str_of(text(c, "time")),
-                                               json_path_bool(c->job, "allowLate", false)};
-    struct json *own = json_new(c->arena, JSON_ARRAY);
-    for (const struct json *o = json_first(snapshots); o; o = o->next)
-        if (str_is(restic_snapshot_tag(o, RESTIC_TAG_CLUSTER), text(c, "cluster")))
-            json_append(c->arena, own, json_clone(c->arena, o));
-    return restic_snapshots_find(own, &selection, ret_snapshot, NULL) == 0
-               ? 0
-               : restic_snapshots_find(snapshots, &selection, ret_snapshot, err);
-}
-
 int restic_restore(const void *ctx, void *result, struct err *err)
 {
     const struct restic_call *c = ctx;
@@ -427,13 +412,11 @@ int restic_restore(const void *ctx, void *result, struct err *err)
     int64_t version;
     int rc = check_version(c, &version, err);
     command(c, &r, "snapshots")->timeout_s = 10 * OPEN_TIMEOUT_S;
-    if (rc < 0 || (rc = list_snapshots(&r, join(c, "--path=", c->path), &snapshots, err)) < 0 ||
-        (rc = find_snapshot(c, snapshots, &snapshot, err)) < 0)
+    if (rc < 0 || (rc = list_snapshots(&r, join(c, "--path=", c->path), &snapshots, err)) < 0)
         return rc;
-    if (restic_snapshot_is_incomplete(snapshot))
-        STR_MUST_COPY(out->warning, sizeof out->warning,
-                      STR("some files were unreadable during that backup, and are missing: an "
-                          "earlier backup may have them"));
+    snapshot = restic_snapshots_get(snapshots, str_of(c->path), str_of(text(c, "snapshot")));
+    if (!snapshot)
+        return err_set(err, E_NOT_FOUND, "the repository no longer has that snapshot");
     command(c, &r, "restore")->disk_fd = RESTIC_SANDBOX_DISK_FD;
     add(&r.argv, "--no-lock");
     add(&r.argv, "--target=" RESTIC_TARGET);

@@ -1,30 +1,37 @@
-/* What restic prints: an error is one line, and only well-formed IDs are chosen. */
+/* What restic prints: an error is one line, only well-formed IDs are chosen, and retention leaves
+ * the newest point. */
 #include <stdlib.h>
 
 #include "lib/codec/restic_output.h"
+#include "lib/codec/restic_snapshots.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void check_snapshots(struct arena *a, const struct json *snapshots)
+{
+    const struct json *points = restic_points(a, snapshots, STR("/v"));
+    const struct json *ids = restic_snapshots_expired(a, snapshots, STR("c"), STR("b"), 1);
+    for (const struct json *point = json_first(points); point; point = point->next)
+        if (!restic_snapshots_get(snapshots, STR("/v"), json_path_str(point, "snapshot")))
+            abort();
+    for (const struct json *id = json_first(ids); id; id = id->next)
+        if (!restic_is_snapshot_id(json_str(id)))
+            abort();
+    if (json_count(points) && json_count(ids) == json_count(snapshots))
+        abort();
+}
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct str text = str_make(data, size);
-    const struct restic_selection selection = {STR("b"), STR("/v"), STR("2"), false};
     CLEANUP_ARENA struct arena a;
     struct json *snapshots;
-    const struct json *found;
     arena_init(&a, 64 << 20);
     (void)restic_output_version(text);
     (void)restic_output_summary(&a, text);
     if (str_find_byte(restic_output_error(&a, text), '\n') >= 0)
         abort();
-    if (json_parse(&a, text, NULL, &snapshots, NULL) < 0)
-        return 0;
-    if (restic_snapshots_find(snapshots, &selection, &found, NULL) == 0 &&
-        !restic_is_snapshot_id(json_path_str(found, "id")))
-        abort();
-    const struct json *ids = restic_snapshots_expired(&a, snapshots, STR("c"), STR("b"), 1);
-    for (const struct json *id = json_first(ids); id; id = id->next)
-        if (!restic_is_snapshot_id(json_str(id)))
-            abort();
+    if (json_parse(&a, text, NULL, &snapshots, NULL) == 0)
+        check_snapshots(&a, snapshots);
     return 0;
 }
