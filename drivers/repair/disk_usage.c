@@ -13,6 +13,7 @@
 #include "lib/base/str_buffer.h"
 #include "lib/port/deleted_volume.h"
 #include "lib/port/file.h"
+#include "lib/port/replaced_volume.h"
 
 enum { ROW_ARENA_BYTES = 256 * 1024 };
 
@@ -59,9 +60,9 @@ static int put_row(const struct report *r, const char *kind, const char *path,
     const char *in_host = r->appliance ? path_below("host", path) : NULL;
     const char *shown = in_host ? arena_printf(&a, "/%s", in_host)
                                 : arena_printf(&a, "%s%s%s", r->top, path[0] ? "/" : "", path);
-    const bool deleted =
-        cstr_eq(kind, "volume") && str_ends(str_of(path), STR(DELETED_VOLUME_SUFFIX));
-    json_set_cstr(&a, row, "kind", deleted ? "deleted" : kind);
+    if (cstr_eq(kind, "volume") && str_ends(str_of(path), STR(DELETED_VOLUME_SUFFIX)))
+        kind = strstr(path, REPLACED_VOLUME_INFIX) ? "replaced" : "deleted";
+    json_set_cstr(&a, row, "kind", kind);
     json_set_str(&a, row, "path", str_of(shown ? shown : ""));
     json_set_i64(&a, row, "usedBytes", usage[USAGE_DISK_BYTES]);
     json_set_i64(&a, row, "inodes", usage[USAGE_INODES]);

@@ -1,4 +1,5 @@
 /* The calls of lib/port/deleted_volume.h, each in a worker. */
+#include <errno.h>
 #include <fcntl.h>
 
 #include "drivers/runtime/usage.h"
@@ -9,6 +10,8 @@
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
+
+#define LOCK_FILE ".restore-lock" /* in a directory of volumes, from its first restore on */
 
 enum { DEADLINE_MS = 10 * 60 * 1000, LISTING_MAX_BYTES = 64 * 1024 * 1024 };
 
@@ -41,11 +44,22 @@ static void measure(void *ctx, int dir_fd, const char *entry, int64_t ret_used[D
     ret_used[DISK_INODES] = used.inodes;
 }
 
+/* A worker outlives a restart of the kubelet, whose first listing would take its exchange for an
+ * interrupted one. */
+static int lock(const struct call *c, int dir_fd, struct worker_output *out, int *ret_fd)
+{
+    const bool exchanges = c->action == DELETED_VOLUME_REPLACE || c->action == DELETED_VOLUME_UNDO;
+    if (path_open_in(dir_fd, LOCK_FILE, O_RDONLY | (exchanges ? O_CREAT : 0), 0600, ret_fd) < 0)
+        return errno == ENOENT ? 0 : err_set_errno(&out->err, "cannot open " LOCK_FILE);
+    return worker_lock(out, *ret_fd, c->e) < 0 ? err_set_errno(&out->err, "cannot lock " LOCK_FILE)
+                                               : 0;
+}
+
 static int perform(void *ctx, struct worker_output *out)
 {
     const struct call *c = ctx;
     char own[PATH_MAX], path[PATH_MAX];
-    CLEANUP_FD int dir_fd = -1;
+    CLEANUP_FD int dir_fd = -1, lock_fd = -1;
     CLEANUP_BUF struct buf fields;
     buf_init(&fields, LISTING_MAX_BYTES);
     STR_MUST_FORMAT(own, sizeof own, "%s/volumes", c->e->o.data_dir);
@@ -54,14 +68,15 @@ static int perform(void *ctx, struct worker_output *out)
         return err_set(&out->err, E_LIMIT, "%.300s...: the path is too long", c->path);
     int rc = local_volume_open_parent(&(struct local_volumes){c->e->volumes_dir, own}, path,
                                       &dir_fd, &out->err);
-    if (rc < 0)
+    if (rc < 0 || (rc = lock(c, dir_fd, out, &lock_fd)) < 0)
         return rc;
     const struct deleted_volume_call call = {.action = c->action,
                                              .dir_fd = dir_fd,
                                              .name = strrchr(path, '/') + 1,
                                              .record = c->record,
                                              .measure = measure,
-                                             .ctx = out};
+                                             .ctx = out,
+                                             .progress = &out->progress};
     if ((rc = deleted_volume_perform(&call, &fields, &out->err)) < 0)
         return rc;
     if (fields.failed)

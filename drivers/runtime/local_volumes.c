@@ -10,6 +10,7 @@
 #include "drivers/runtime/worker.h"
 #include "drivers/volume/local.h"
 #include "drivers/volume/ownership.h"
+#include "drivers/volume/replaced.h"
 #include "kernel-glue/abi/path.h"
 #include "lib/port/repair.h"
 
@@ -140,9 +141,12 @@ static int remove_in_child(void *ctx, struct worker_output *out)
 {
     const struct call *c = ctx;
     char staging[PATH_MAX + NAME_BYTES + sizeof REPAIR_IMPORT_SUFFIX];
-    const int rc = str_format(staging, sizeof staging, "%s" REPAIR_IMPORT_SUFFIX, c->path)
-                       ? local_volume_remove(c->own, staging, &out->err)
-                       : 0;
+    CLEANUP_FD int dir_fd = -1;
+    int rc = local_volume_open_parent(c->own, c->path, &dir_fd, &out->err);
+    if (rc == 0)
+        rc = replaced_volume_forget(dir_fd, strrchr(c->path, '/') + 1, &out->err);
+    if (rc == 0 && str_format(staging, sizeof staging, "%s" REPAIR_IMPORT_SUFFIX, c->path))
+        rc = local_volume_remove(c->own, staging, &out->err);
     return rc < 0 ? rc : local_volume_remove(c->own, c->path, &out->err);
 }
 

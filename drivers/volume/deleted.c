@@ -7,12 +7,14 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "drivers/volume/replaced.h"
 #include "kernel-glue/abi/path.h"
 #include "lib/base/field.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 #include "lib/port/repair.h"
+#include "lib/port/replaced_volume.h"
 
 struct names {
     char deleted[NAME_MAX + 1], record[NAME_MAX + 1], purging[NAME_MAX + 1], staging[NAME_MAX + 1];
@@ -105,6 +107,7 @@ static void put_volume(const struct deleted_volume_call *c, const char *name, co
     field_put_u64(fields, DELETED_VOLUME_FIELD_BYTES, (uint64_t)used[DISK_BYTES]);
     field_put_u64(fields, DELETED_VOLUME_FIELD_INODES, (uint64_t)used[DISK_INODES]);
     field_put(fields, DELETED_VOLUME_FIELD_RECORD, str_make(record, record_bytes));
+    replaced_volume_put_part(c->dir_fd, name, fields);
     field_put_cstr(fields, DELETED_VOLUME_FIELD_NAME, name);
 }
 
@@ -139,10 +142,31 @@ static int keep(const struct deleted_volume_call *c, const struct names *n, stru
     return 0;
 }
 
+static int exchange(const struct deleted_volume_call *c, struct buf *fields, struct err *err)
+{
+    char kept[NAME_MAX + 1];
+    struct names n;
+    const int rc = replaced_volume_exchange(c, kept, err);
+    if (rc == 0 && names_init(&n, kept) && !is_absent(c->dir_fd, n.deleted))
+        put_volume(c, kept, &n, fields);
+    return rc;
+}
+
+static int purge_with_replaced(const struct deleted_volume_call *c, const struct names *n,
+                               struct err *err)
+{
+    const bool is_last = !strstr(c->name, REPLACED_VOLUME_INFIX) && is_absent(c->dir_fd, c->name);
+    const int rc = is_last ? replaced_volume_forget(c->dir_fd, c->name, err) : 0;
+    return rc < 0 ? rc : purge(c->dir_fd, n, err);
+}
+
 static bool is_left_over(int dir_fd, const char *entry)
 {
     char name[NAME_MAX + 1];
     struct names n;
+    if (strip_suffix(entry, STR(REPLACED_VOLUME_PENDING_SUFFIX), name) ||
+        strip_suffix(entry, STR(REPLACED_VOLUME_LAST_SUFFIX), name))
+        return names_init(&n, name) && is_absent(dir_fd, name) && is_absent(dir_fd, n.deleted);
     if (strip_suffix(entry, STR(DELETED_VOLUME_RECORD_SUFFIX), name))
         return names_init(&n, name) && is_absent(dir_fd, n.deleted);
     return strip_suffix(entry, STR(DELETED_VOLUME_PURGING_SUFFIX), name) ||
@@ -151,6 +175,7 @@ static bool is_left_over(int dir_fd, const char *entry)
 
 static int list(const struct deleted_volume_call *c, struct buf *fields, struct err *err)
 {
+    replaced_volumes_recover(c);
     DIR *dir = path_open_dir(c->dir_fd, ".");
     for (const char *entry; dir && (entry = path_next_name(dir));) {
         char name[NAME_MAX + 1];
@@ -173,6 +198,8 @@ int deleted_volume_perform(const struct deleted_volume_call *call, struct buf *f
     struct names n;
     if (call->action == DELETED_VOLUME_LIST)
         return list(call, fields, err);
+    if (call->action == DELETED_VOLUME_REPLACE || call->action == DELETED_VOLUME_UNDO)
+        return exchange(call, fields, err);
     if (!names_init(&n, call->name))
         return call->action == DELETED_VOLUME_KEEP ? remove_durably(call->dir_fd, call->name, err)
                                                    : 0;
@@ -185,7 +212,9 @@ int deleted_volume_perform(const struct deleted_volume_call *call, struct buf *f
     case DELETED_VOLUME_RESTORE:
         return deleted_volume_restore(call->dir_fd, call->name, err);
     case DELETED_VOLUME_PURGE:
-        return purge(call->dir_fd, &n, err);
+        return purge_with_replaced(call, &n, err);
+    case DELETED_VOLUME_DISCARD:
+        return remove_durably(call->dir_fd, n.staging, err);
     default:
         return err_set(err, E_BAD_REQUEST, "unknown action on a deleted volume");
     }
@@ -199,7 +228,8 @@ int deleted_volumes_count(int dir_fd, struct disk_space *space)
         char name[NAME_MAX + 1];
         struct names n;
         space->deleted_count += is_deleted(entry, name, &n);
-        space->purging_count += strip_suffix(entry, STR(DELETED_VOLUME_PURGING_SUFFIX), name);
+        space->purging_count += strip_suffix(entry, STR(DELETED_VOLUME_PURGING_SUFFIX), name) ||
+                                strip_suffix(entry, STR(REPLACED_VOLUME_PENDING_SUFFIX), name);
     }
     const int rc = errno ? -err_from_errno(errno) : 0;
     if (dir)

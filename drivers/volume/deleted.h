@@ -14,6 +14,7 @@ struct deleted_volume_call {
     /* Of the tree `entry` in dir_fd. */
     void (*measure)(void *ctx, int dir_fd, const char *entry, int64_t ret_used[DISK_UNITS]);
     void *ctx;
+    uint64_t *progress; /* counts the steps of long work; may be NULL */
 };
 
 /* Appends what the action lists to `fields`. */
@@ -21,7 +22,7 @@ int deleted_volume_perform(const struct deleted_volume_call *call, struct buf *f
                            struct err *err) MUST_CHECK;
 /* DELETED_VOLUME_RESTORE. */
 int deleted_volume_restore(int dir_fd, const char *name, struct err *err) MUST_CHECK;
-/* Sets deleted_count and purging_count. */
+/* Sets deleted_count, and purging_count to the interrupted work that a listing completes. */
 int deleted_volumes_count(int dir_fd, struct disk_space *space) MUST_CHECK;
 
 #endif

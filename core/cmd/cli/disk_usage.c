@@ -4,9 +4,11 @@
 #include "kube/schema/printers/printers.h"
 #include "kube/volume/deleted_volumes.h"
 #include "kube/volume/storage.h"
+#include "kube/volume/volume_path.h"
 #include "lib/codec/time.h"
 #include "lib/port/deleted_volume.h"
 #include "lib/port/repair.h"
+#include "lib/port/replaced_volume.h"
 #include "lib/port/volume_copy_call.h"
 
 enum { SHORT_ID_DIGITS = 12 };
@@ -49,6 +51,7 @@ static const char *names_of(struct arena *a, const struct json *image)
 struct owners { /* arrays of objects; NULL if the user may not list them */
     const struct json *volumes, *pods;
     const struct json *deleted; /* kube/volume/deleted_volumes.h */
+    struct str directory;       /* of the volumes on the system disk */
     int64_t now_ms;
 };
 
@@ -58,8 +61,10 @@ static const char *claim_of(struct arena *a, const struct owners *o, struct str 
         return "(an import)";
     if (str_find(path, STR(VOLUME_COPY_INFIX)) >= 0)
         return "(a copy)";
+    if (str_find(path, STR(REPLACED_VOLUME_INFIX)) >= 0)
+        path.n = (size_t)str_find(path, STR(REPLACED_VOLUME_INFIX));
     for (const struct json *v = json_first(o->volumes); v; v = v->next)
-        if (str_eq(json_path_str(v, "spec.local.path"), path))
+        if (str_is(path, storage_volume_path(a, v, o->directory)))
             return str_is(json_path_str(v, "status.phase"), "Bound")
                        ? arena_printf(a, "%s/%s", json_path_cstr(v, "spec.claimRef.namespace"),
                                       json_path_cstr(v, "spec.claimRef.name"))
@@ -103,6 +108,7 @@ static int print_usage(void *ctx, struct arena *a, const struct json *const *row
         const struct str path = json_path_str(row, "path");
         const bool image = cstr_eq(kind, "image"),
                    pod = cstr_eq(kind, "pod") || cstr_eq(kind, "log");
+        const bool volume = cstr_eq(kind, "volume") || cstr_eq(kind, "replaced");
         if (cstr_eq(kind, "filesystem"))
             terminal_table_add(&disks, path.p, size_of(a, row, "capacityBytes"),
                                size_of(a, row, "usedBytes"), size_of(a, row, "availableBytes"),
@@ -112,7 +118,7 @@ static int print_usage(void *ctx, struct arena *a, const struct json *const *row
                                count_of(a, row, "inodes"),
                                image                      ? names_of(a, row)
                                : pod                      ? pod_of(a, ctx, path)
-                               : cstr_eq(kind, "volume")  ? claim_of(a, ctx, path)
+                               : volume                   ? claim_of(a, ctx, path)
                                : cstr_eq(kind, "deleted") ? former_claim_of(a, ctx, path)
                                                           : "-",
                                image ? short_id(a, row) : path.p, NULL);
@@ -145,8 +151,10 @@ int disk_usage_main(int argc, char **argv)
     struct owners o = {0};
     struct json *object;
     if (session_get(&s, session_path(&s, "/api/v1/nodes/", node, ""), &object, &(struct err){0}) ==
-        0)
+        0) {
         o.deleted = storage_deleted_volumes(s.arena, object);
+        o.directory = storage_annotation(object, STORAGE_LOCAL_PATH);
+    }
     o.now_ms = s.server_time_ms;
     o.volumes = list_if_allowed(
         &s, session_path(&s, "/api/v1/persistentvolumes?labelSelector=" STORAGE_LOCAL_NODE "%3D",

@@ -2,6 +2,7 @@
 #include "kube/volume/deleted_volumes.h"
 
 #include "kube/volume/storage.h"
+#include "kube/volume/volume_path.h"
 
 bool storage_keeps_deleted(const struct json *object)
 {
@@ -24,5 +25,6 @@ const char *storage_node_of_volume(const struct json *volume)
 
 bool storage_node_keeps(struct arena *a, const struct json *node, const struct json *volume)
 {
-    return json_get_str(storage_deleted_volumes(a, node), json_path_str(volume, "spec.local.path"));
+    return json_get(storage_deleted_volumes(a, node),
+                    storage_volume_path(a, volume, storage_annotation(node, STORAGE_LOCAL_PATH)));
 }

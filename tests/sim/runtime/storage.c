@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "drivers/volume/deleted.h"
+#include "drivers/volume/replaced.h"
 #include "kernel-glue/abi/path.h"
 #include "lib/base/str_buffer.h"
 #include "lib/port/disk_space.h"
@@ -84,9 +85,13 @@ static void volume_remove(void *self, const char *name, runtime_done_fn *done, v
 {
     const struct fake_runtime *r = self;
     char path[PATH_MAX];
+    CLEANUP_FD const int dir_fd = open_volumes(r);
+    struct err err = {0};
     STR_MUST_FORMAT(path, sizeof path, "%s/volumes/%s", r->data_dir, name);
-    fake_call(TABLE_REMOVE_TREE, (struct table_request){.path = path});
-    fake_respond(done, ctx, 0);
+    const int rc = dir_fd < 0 ? 0 : replaced_volume_forget(dir_fd, name, &err);
+    if (rc == 0)
+        fake_call(TABLE_REMOVE_TREE, (struct table_request){.path = path});
+    fake_respond(done, ctx, rc);
 }
 
 static void measure_deleted(void *ctx, int dir_fd, const char *entry, int64_t ret_used[DISK_UNITS])
@@ -103,11 +108,18 @@ static void deleted_volume(void *self, enum deleted_volume_action action, const 
     CLEANUP_FD const int dir_fd = open_volumes(self);
     CLEANUP_BUF struct buf fields;
     struct err err = {0};
-    const struct deleted_volume_call call = {action, dir_fd,          strrchr(path, '/') + 1,
-                                             record, measure_deleted, NULL};
+    const struct deleted_volume_call call = {.action = action,
+                                             .dir_fd = dir_fd,
+                                             .name = strrchr(path, '/') + 1,
+                                             .record = record,
+                                             .measure = measure_deleted};
     buf_init(&fields, 1 << 20);
     fake_call(TABLE_MOVE_VOLUME, (struct table_request){.path = path, .action = action});
-    const int rc = dir_fd < 0 ? 0 : deleted_volume_perform(&call, &fields, &err);
+    int rc = 0;
+    if (dir_fd >= 0)
+        rc = deleted_volume_perform(&call, &fields, &err);
+    else if (action == DELETED_VOLUME_REPLACE || action == DELETED_VOLUME_UNDO)
+        rc = err_set(&err, E_NOT_FOUND, "%s has no volumes", path);
     if (rc < 0)
         done(ctx, &(struct runtime_result){rc, err.text}, NULL);
     else

@@ -195,7 +195,8 @@ static int read_parameters(struct repair *r, const struct url_query *query, stru
         if (r->arena.failed)
             return err_set(err, E_NOMEM, "out of memory");
     }
-    return 0;
+    repair_locate_path(r);
+    return r->arena.failed ? err_set(err, E_NOMEM, "out of memory") : 0;
 }
 
 static int check_room(struct server *s, const struct repair_action *action, struct err *err)

@@ -40,6 +40,8 @@ void repair_disk_usage(struct repair *r);
 void repair_list_images(struct repair *r);
 void repair_remove_image(struct repair *r);
 
+/* Clients name a volume by its spec.local.path. This changes `path` to where the volume lies. */
+void repair_locate_path(struct repair *r);
 void repair_read_files(struct repair *r);
 void repair_remove_files(struct repair *r);
 void repair_import_volume(struct repair *r);

@@ -35,6 +35,26 @@ static const struct pod *user_of(const struct repair *r)
     return NULL;
 }
 
+void repair_locate_path(struct repair *r)
+{
+    const struct node *n = r->server->node;
+    const struct str path = json_path_str(r->arguments, "path");
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    for (struct str rest = path, name; str_split(&rest, '/', &name);) {
+        const char *key = arena_strndup(&a, name.p, name.n), *below = name.p + name.n;
+        const struct json *volume =
+            key ? object_json(cache_get(disks_volumes(n->disks), "", key), &a) : NULL;
+        if (volume && str_eq(json_path_str(volume, "spec.local.path"),
+                             str_make(path.p, (size_t)(below - path.p)))) {
+            json_set_cstr(
+                &r->arena, r->arguments, "path",
+                arena_printf(&r->arena, "%s%s", disks_volume_path(n, &r->arena, volume), below));
+            return;
+        }
+    }
+}
+
 static void copy_ready(void *ctx)
 {
     struct repair *r = ctx;
@@ -58,6 +78,7 @@ static void copy_failed(void *ctx, int rc, const char *message)
 }
 
 struct volume_search {
+    const struct node *node;
     struct str path;
     const char *name;
 };
@@ -67,7 +88,7 @@ static bool match_path(void *ctx, struct object *o)
     struct volume_search *search = ctx;
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    if (str_eq(volume_use_of(object_json(o, &a)).path, search->path))
+    if (str_eq(str_of(disks_volume_path(search->node, &a, object_json(o, &a))), search->path))
         search->name = o->name;
     return !search->name;
 }
@@ -75,7 +96,7 @@ static bool match_path(void *ctx, struct object *o)
 static void read_copy(struct repair *r)
 {
     struct node *n = r->server->node;
-    struct volume_search search = {.path = json_path_str(r->arguments, "path")};
+    struct volume_search search = {.node = n, .path = json_path_str(r->arguments, "path")};
     const struct volume_copy_request request = {
         .volumes = &search.name, .count = 1, .handlers = {copy_ready, copy_failed}, .ctx = r};
     cache_each(disks_volumes(n->disks), match_path, &search);

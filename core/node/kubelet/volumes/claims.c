@@ -161,7 +161,8 @@ static void set_volume(struct step *s, struct volume *v, const struct json *volu
     } else if (!local && !host)
         volume_fail(v, text_of(s, str_of(arena_printf(s->a, "volumes of kind %s are not supported", kind))));
     else {
-        node_text_set(&v->path, volumes_clean_path(s->a, json_path_cstr(local ? local : host, "path")));
+        node_text_set(&v->path, volumes_clean_path(s->a, local ? disks_volume_path(v->pod->node, s->a, volume)
+                                                               : json_path_cstr(host, "path")));
         node_text_set(&v->persistent, json_path_cstr(volume, "metadata.name"));
         if (!v->path || !v->persistent) {
             volume_fail(v, "out of memory");

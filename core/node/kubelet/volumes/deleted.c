@@ -96,9 +96,21 @@ static void request(struct deleted_volumes *d, const struct deleted_request *wha
     r->action = what->action;
     r->done = what->done;
     r->ctx = what->ctx;
+    r->fields = what->fields;
     memcpy(r->path, path.p, path.n);
     list_push_back(&disk->requests, &r->link);
     deleted_disk_proceed(disk);
+}
+
+void deleted_request_begin(struct deleted_volumes *d, const struct deleted_request *what,
+                           struct str path)
+{
+    request(d, what, path, "{}");
+}
+
+struct deleted_disk *deleted_disk_of(const struct deleted_volumes *d, struct str path)
+{
+    return find_disk(d, directory_of(path));
 }
 
 bool deleted_volumes_takes(const struct json *volume)
@@ -221,7 +233,7 @@ bool deleted_volume_is_expired(const struct deleted_volumes *d, const struct del
 }
 
 /* How many are not about to be purged. The smallest goes first, so that many empty claims cannot
- * displace a full one. */
+ * displace a full one. What an undo needs is not counted: a volume has at most one of those. */
 static size_t count_staying(const struct deleted_volumes *d, struct deleted_volume **ret_smallest)
 {
     struct deleted_disk *disk;
@@ -229,7 +241,7 @@ static size_t count_staying(const struct deleted_volumes *d, struct deleted_volu
     size_t count = 0;
     LIST_EACH (disk, &d->disks, link)
         LIST_EACH (v, &disk->volumes, link)
-            if (!v->purge_reason &&
+            if (!v->purge_reason && !v->undo_part &&
                 (count++ == 0 || v->used[DISK_BYTES] < (*ret_smallest)->used[DISK_BYTES]))
                 *ret_smallest = v;
     return count;
@@ -294,6 +306,7 @@ int deleted_volumes_new(struct node *n, struct cache *volumes, struct deleted_vo
     list_init(&d->disks);
     list_init(&d->unpublished);
     list_init(&d->publishing);
+    list_init(&d->replaced_calls);
     node_writer_init(&d->writer, &(struct node_writer_options){.client = n->client,
                                                                .node_name = n->o.node_name,
                                                                .subject = "list of deleted volumes",
@@ -321,5 +334,6 @@ void deleted_volumes_free(struct deleted_volumes *d)
         disk_free(disk);
     free_requests(&d->unpublished);
     free_requests(&d->publishing);
+    replaced_calls_free(d);
     mem_free(d);
 }

@@ -14,7 +14,7 @@ static void put_disk(const struct deleted_disk *disk, struct arena *a, const str
             json_set_key(a, all, m->key, json_clone(a, m));
     LIST_EACH (v, &disk->volumes, link) {
         struct json *record;
-        if (!v->purge_reason && !deleted_volume_is_expired(disk->owner, v) &&
+        if (!v->replaced && !v->purge_reason && !deleted_volume_is_expired(disk->owner, v) &&
             json_parse(a, str_of(v->record), NULL, &record, NULL) == 0)
             json_set_key(a, all, str_of(v->path), record);
     }

@@ -4,8 +4,10 @@
 #include "lib/base/log.h"
 #include "lib/codec/time.h"
 #include "lib/port/fd.h"
+#include "lib/port/replaced_volume.h"
 #include "node/kubelet/status/events.h"
 #include "node/kubelet/volumes/deleted_int.h"
+#include "node/kubelet/volumes/disks.h"
 #include "node/kubelet/volumes/volume_space.h"
 
 #define AGE_MEMBER "keptSeconds" /* in the record on the disk */
@@ -24,6 +26,7 @@ void deleted_volume_free(struct deleted_volume *v)
         return;
     list_remove(&v->link);
     mem_free(v->record);
+    mem_free(v->undo_part);
     mem_free(v);
 }
 
@@ -70,6 +73,7 @@ static struct deleted_volume *add(struct deleted_disk *disk, struct arena *a, co
         return NULL;
     }
     memcpy(v->path, path, size);
+    v->replaced = strstr(strrchr(path, '/'), REPLACED_VOLUME_INFIX);
     v->saved_ms = listed_ms;
     v->since_ms = listed_ms - 1000 * (age_s < 0                        ? 0
                                       : age_s > DELETED_VOLUMES_KEPT_S ? DELETED_VOLUMES_KEPT_S
@@ -86,6 +90,7 @@ static int take_listing(struct deleted_disk *disk, int fd, struct err *err)
     struct str fields, value, record = STR("");
     int64_t used[DISK_UNITS] = {0};
     const int64_t listed_ms = now_ms(disk);
+    const char *undo_part = NULL;
     uint8_t tag;
     arena_init(&a, LIMIT_REQUEST_ARENA);
     const int rc = fd_read_all(fd, LISTING_MAX_BYTES, &a, &fields, err);
@@ -94,7 +99,9 @@ static int take_listing(struct deleted_disk *disk, int fd, struct err *err)
             used[tag == DELETED_VOLUME_FIELD_BYTES ? DISK_BYTES : DISK_INODES] =
                 (int64_t)field_u64(value);
         if (tag == DELETED_VOLUME_FIELD_RECORD)
-            record = disk->request ? str_of(disk->request->record) : value;
+            record = disk->action == DELETED_VOLUME_KEEP ? str_of(disk->request->record) : value;
+        if (tag == DELETED_VOLUME_FIELD_UNDO_PART)
+            undo_part = arena_strndup(&a, value.p, value.n);
         if (tag != DELETED_VOLUME_FIELD_NAME)
             continue;
         const char *path = arena_printf(&a, "%s/" STR_FMT, disk->directory, STR_ARG(value));
@@ -103,6 +110,8 @@ static int take_listing(struct deleted_disk *disk, int fd, struct err *err)
             return err_set(err, E_NOMEM, "out of memory");
         memcpy(v->used, used, sizeof used);
         v->listed = true;
+        node_text_set(&v->undo_part, undo_part);
+        undo_part = NULL;
     }
     return rc;
 }
@@ -130,9 +139,14 @@ static void report_purge(const struct deleted_disk *disk, const struct deleted_v
     arena_init(&a, LIMIT_REQUEST_ARENA);
     const struct json *record = parse_record(&a, str_of(v->record));
     const char *text =
-        arena_printf(&a, "the deleted volume %s of the claim %s/%s has been purged: %s",
-                     strrchr(v->path, '/') + 1, json_path_cstr(record, "namespace"),
-                     json_path_cstr(record, "claim"), v->purge_reason);
+        v->replaced
+            ? arena_printf(&a,
+                           "%s, which a restore has replaced in the claim %s, has been purged: %s",
+                           strrchr(v->path, '/') + 1, json_path_cstr(record, REPLACED_CLAIM_MEMBER),
+                           v->purge_reason)
+            : arena_printf(&a, "the deleted volume %s of the claim %s/%s has been purged: %s",
+                           strrchr(v->path, '/') + 1, json_path_cstr(record, "namespace"),
+                           json_path_cstr(record, "claim"), v->purge_reason);
     if (!text)
         return;
     log_info("%s", text);
@@ -140,12 +154,28 @@ static void report_purge(const struct deleted_disk *disk, const struct deleted_v
         events_node(disk->owner->node, "Warning", "DeletedVolumePurged", "%s", text);
 }
 
+/* An undo gives the same directory other data, and another day. */
+static int take_exchange(struct deleted_disk *disk, int fd, struct err *err)
+{
+    struct deleted_volume *v, *next;
+    LIST_EACH_SAFE (v, next, &disk->volumes, link) {
+        if (!v->undo_part || !replaced_belongs_to(v, disk->request->path))
+            continue;
+        node_text_set(&v->undo_part, NULL);
+        if (disk->action == DELETED_VOLUME_UNDO)
+            deleted_volume_free(v);
+    }
+    return take_listing(disk, fd, err);
+}
+
 static int take_result(struct deleted_disk *disk, int fd, struct err *err)
 {
     if (disk->action == DELETED_VOLUME_LIST)
         return replace_all(disk, fd, err);
-    if (disk->action == DELETED_VOLUME_SET_RECORD)
+    if (disk->action == DELETED_VOLUME_SET_RECORD || disk->action == DELETED_VOLUME_DISCARD)
         return 0;
+    if (disk->action == DELETED_VOLUME_REPLACE || disk->action == DELETED_VOLUME_UNDO)
+        return take_exchange(disk, fd, err);
     if (disk->action == DELETED_VOLUME_PURGE && disk->volume)
         report_purge(disk, disk->volume);
     deleted_volume_free(disk->request ? find(disk, disk->request->path) : disk->volume);
@@ -173,7 +203,8 @@ static void called(void *ctx, const struct runtime_result *r, const struct runti
     disk->calling = false;
     disk->request = NULL;
     disk->volume = NULL;
-    if (request && rc < 0) {
+    disk->must_list |= request && request->fields.n && rc < 0; /* it may have been exchanged */
+    if (request && (rc < 0 || request->fields.n)) {
         deleted_request_end(request, rc, err.text);
     } else if (request) {
         list_remove(&request->link);
@@ -191,7 +222,7 @@ bool deleted_volume_is_wanted(const struct deleted_volumes *d, const struct dele
     arena_init(&a, LIMIT_REQUEST_ARENA);
     struct object *o = cache_get(d->volumes, "", strrchr(v->path, '/') + 1);
     return o && !o->deleting && !v->superseded &&
-           str_is(json_path_str(object_json(o, &a), "spec.local.path"), v->path);
+           cstr_eq(disks_volume_path(d->node, &a, object_json(o, &a)), v->path);
 }
 
 static bool needs(const struct deleted_disk *disk, const struct deleted_volume *v,
@@ -205,10 +236,12 @@ static bool needs(const struct deleted_disk *disk, const struct deleted_volume *
 static void call(struct deleted_disk *disk, enum deleted_volume_action action, const char *path,
                  const char *record)
 {
+    const struct str fields = disk->request ? disk->request->fields : STR("");
     const struct runtime *rt = disk->owner->node->runtime;
     disk->calling = true;
     disk->action = action;
-    rt->ops->deleted_volume(rt->self, action, path, str_of(record), called, disk);
+    rt->ops->deleted_volume(rt->self, action, path, fields.n ? fields : str_of(record), called,
+                            disk);
 }
 
 static void call_for(struct deleted_disk *disk, struct deleted_volume *v,

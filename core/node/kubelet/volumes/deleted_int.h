@@ -1,10 +1,14 @@
-/* What deleted.c shares with deleted_calls.c and deleted_annotation.c. */
+/* What deleted.c shares with deleted_calls.c, deleted_annotation.c and replaced.c. */
 #ifndef NODE_VOLUMES_DELETED_INT_H
 #define NODE_VOLUMES_DELETED_INT_H
 
 #include "kube/client/node_writer.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/volumes/deleted.h"
+
+/* In the record of what a restore has replaced: NAMESPACE/NAME. It lacks the members by which 0.4.0
+ * would offer it to be undeleted. */
+#define REPLACED_CLAIM_MEMBER "replacedIn"
 
 struct deleted_volume {
     struct list link; /* in deleted_disk.volumes, the oldest first */
@@ -14,16 +18,19 @@ struct deleted_volume {
     const char *purge_reason; /* NULL: it stays */
     bool superseded;          /* its PersistentVolume has another directory */
     bool listed;
-    char *record; /* its member of the annotation */
-    char path[];  /* without a suffix */
+    bool replaced;   /* by a restore (replaced.h); it is not in the annotation */
+    char *undo_part; /* NULL unless an undo would bring it back */
+    char *record;    /* its member of the annotation */
+    char path[];     /* without a suffix */
 };
 
-/* For DELETED_VOLUME_KEEP or DELETED_VOLUME_PURGE. */
+/* For DELETED_VOLUME_KEEP, DELETED_VOLUME_PURGE, or an action of lib/port/replaced_volume.h. */
 struct deleted_request {
     struct list link;
     enum deleted_volume_action action;
     runtime_done_fn *done;
     void *ctx;
+    struct str fields; /* only for the last; the caller keeps them until `done` */
     char *record;
     char path[];
 };
@@ -50,10 +57,16 @@ struct deleted_volumes {
     struct cache_listener *listener;
     struct list disks;
     struct list unpublished, publishing; /* requests that wait for the annotation */
+    struct list replaced_calls;
     struct node_writer writer;
 };
 
 /* ---- deleted.c ---- */
+struct deleted_disk *deleted_disk_of(const struct deleted_volumes *d,
+                                     struct str path); /* or NULL */
+/* For a request with `fields`. Its `done` may run before this returns. */
+void deleted_request_begin(struct deleted_volumes *d, const struct deleted_request *what,
+                           struct str path);
 void deleted_request_end(struct deleted_request *r, int rc, const char *message);
 bool deleted_volume_is_expired(const struct deleted_volumes *d, const struct deleted_volume *v);
 
@@ -67,5 +80,10 @@ bool deleted_volume_is_wanted(const struct deleted_volumes *d, const struct dele
 /* ---- deleted_annotation.c ---- */
 /* Updates the annotation if it differs, and then ends the requests that wait for it. */
 void deleted_volumes_publish(struct deleted_volumes *d);
+
+/* ---- replaced.c ---- */
+/* Whether a restore has replaced it in the volume at that path. */
+bool replaced_belongs_to(const struct deleted_volume *v, const char *path);
+void replaced_calls_free(struct deleted_volumes *d);
 
 #endif

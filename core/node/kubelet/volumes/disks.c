@@ -10,6 +10,7 @@
 #include "kube/volume/data_disks.h"
 #include "kube/volume/storage.h"
 #include "kube/volume/volume_copy.h"
+#include "kube/volume/volume_path.h"
 
 enum { AGAIN_MS = 5 * 1000 };
 
@@ -194,7 +195,7 @@ static void resize(struct disks *d, struct object *old, struct object *new)
     if (!storage_annotation(is, STORAGE_LOCAL_MADE).n || storage_volume_size(was) == storage_volume_size(is))
         return;
     struct runtime_volume v = {.pod_uid = "", .name = new->name, .kind = RUNTIME_VOLUME_PATH, .fs_group = -1,
-                               .size_limit_bytes = storage_volume_size(is), .path = json_path_cstr(is, "spec.local.path")};
+                               .size_limit_bytes = storage_volume_size(is), .path = disks_volume_path(d->node, &a, is)};
     rt->ops->volume_set(rt->self, &v, resized, d);
 }
 
@@ -240,6 +241,11 @@ void disks_cloned(struct disks *d, const char *volume)
     struct job *j = job_new(d, volume, false);
     if (j)
         annotate(j, STORAGE_CLONE_OF, NULL);
+}
+
+const char *disks_volume_path(const struct node *n, struct arena *a, const struct json *volume)
+{
+    return storage_volume_path(a, volume, str_of(n->o.volumes_dir));
 }
 
 struct cache *disks_volumes(const struct disks *d)

@@ -12,6 +12,8 @@
 int disks_new(struct node *n, struct disks **ret_disks) MUST_CHECK;
 void disks_free(struct disks *d);
 struct cache *disks_volumes(const struct disks *d); /* the PersistentVolumes of this node */
+/* Use this instead of a PersistentVolume's spec.local.path: see kube/volume/volume_path.h. */
+const char *disks_volume_path(const struct node *n, struct arena *a, const struct json *volume);
 /* The directory of a volume is there, and data may be in it: a missing one is never made again. */
 void disks_made(struct disks *d, const char *volume);
 void disks_cloned(struct disks *d, const char *volume); /* removes STORAGE_CLONE_OF; not retried */

@@ -4,7 +4,10 @@
  * `volume` is a PersistentVolume of this node that no pod uses. `request` is the UID of a
  * VolumeRestore. A call with the request of the last completed one succeeds and changes nothing,
  * also after a power cut, so that a repeated job neither overwrites what is kept nor redoes.
- * `done` runs once, from the loop, unless the call is canceled.
+ * `done` runs once, from the loop, unless the call is canceled or there is no memory to begin it.
+ *
+ * What is replaced becomes a deleted volume (deleted.h, lib/port/replaced_volume.h) that the Node
+ * does not list.
  */
 #ifndef NODE_VOLUMES_REPLACED_H
 #define NODE_VOLUMES_REPLACED_H
@@ -14,7 +17,8 @@
 /* The message is for the owner. With rc 0, it is a warning or "". */
 typedef void replaced_done_fn(void *ctx, int rc, const char *message);
 
-/* After the action `restore` of OPERATION_RESTIC. part: "" for the whole volume. */
+/* After the action `restore` of OPERATION_RESTIC. part: "" for the whole volume. Whatever the
+ * result, nothing stays staged. */
 void replaced_commit(struct node *n, const struct json *volume, const char *part,
                      const char *request, replaced_done_fn *done, void *ctx);
 /* Instead of that: removes what the action has staged, if anything. */
@@ -29,5 +33,7 @@ void replaced_cancel(struct node *n, void *ctx); /* no `done` with it runs; the 
 struct json *replaced_describe(struct node *n, struct arena *a, const struct json *volume);
 /* Whether the disk is expected to have the space to keep the volume's present data as well. */
 bool replaced_would_keep(struct node *n, const struct json *volume);
+/* After a restore has lacked space: purges the oldest that the volume's restores have replaced. */
+void replaced_make_room(struct node *n, const struct json *volume);
 
 #endif

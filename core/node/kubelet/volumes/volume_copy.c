@@ -178,7 +178,7 @@ static void place(struct volume_copy *c, struct copied_volume *v, const struct j
                   bool live)
 {
     struct arena *a = &c->arena;
-    const struct volume_use use = volume_use_of(volume);
+    const struct volume_use use = volume_use_of(c->owner->node, a, volume);
     v->use = (struct volume_use){arena_str(a, use.path), arena_str(a, use.namespace),
                                  arena_str(a, use.claim)};
     v->live = live;
@@ -223,7 +223,7 @@ static int describe(struct volume_copy *c, struct err *err)
     int rc = 0;
     c->call = (struct volume_copy_call){.id = c->id,
                                         .sources = sources,
-                                        .clone = json_path_cstr(clone, "spec.local.path"),
+                                        .clone = disks_volume_path(n, &c->arena, clone),
                                         .encrypt = clone && volume_keys_encryption(n, clone),
                                         .keep = {volume_space_keep(n->volume_space, DISK_BYTES),
                                                  volume_space_keep(n->volume_space, DISK_INODES)},
@@ -330,8 +330,8 @@ bool volume_copy_share_pod(const struct node *n, const char *volume, const char 
 {
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    const struct volume_use one = volume_use_of(find_volume(n, &a, volume));
-    const struct volume_use two = volume_use_of(find_volume(n, &a, other));
+    const struct volume_use one = volume_use_of(n, &a, find_volume(n, &a, volume));
+    const struct volume_use two = volume_use_of(n, &a, find_volume(n, &a, other));
     struct map_iter it;
     void *pod;
     for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &pod);)

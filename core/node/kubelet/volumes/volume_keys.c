@@ -46,9 +46,9 @@ enum runtime_encryption volume_keys_encryption(const struct node *n, const struc
 }
 
 /* The directory of volumes in which this one needs a key; empty if it needs none. */
-static struct str directory_of(const struct node *n, const struct json *volume)
+static struct str directory_of(const struct node *n, struct arena *a, const struct json *volume)
 {
-    const char *path = json_path_cstr(volume, "spec.local.path"), *slash = strrchr(path, '/');
+    const char *path = disks_volume_path(n, a, volume), *slash = strrchr(path, '/');
     return slash && volume_keys_encryption(n, volume) ? str_make(path, (size_t)(slash - path))
                                                       : STR("");
 }
@@ -77,7 +77,7 @@ static bool warn_claim(void *ctx, struct object *o)
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_REQUEST_ARENA);
     const struct json *volume = object_read(o, &a), *ref = json_path(volume, "spec.claimRef");
-    const struct json *problem = json_get_str(w->problems, directory_of(w->node, volume));
+    const struct json *problem = json_get_str(w->problems, directory_of(w->node, &a, volume));
     const bool is_new = !storage_annotation(volume, STORAGE_LOCAL_MADE).n;
     const struct object claim = {.namespace = json_path_cstr(ref, "namespace"),
                                  .name = json_path_cstr(ref, "name"),
@@ -150,7 +150,7 @@ static bool add_wanted(void *ctx, struct object *o)
     const struct volume_walk *w = ctx;
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    const struct str directory = directory_of(w->node, object_read(o, &a));
+    const struct str directory = directory_of(w->node, &a, object_read(o, &a));
     if (directory.n && !json_get_str(w->wanted, directory))
         json_set_key(w->arena, w->wanted, arena_str(w->arena, directory),
                      json_new(w->arena, JSON_OBJECT));
@@ -203,7 +203,7 @@ static bool needs_key(const struct volume_keys *k, const struct object *o)
 {
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    return o && directory_of(k->node, object_read(o, &a)).n;
+    return o && directory_of(k->node, &a, object_read(o, &a)).n;
 }
 
 static void volume_changed(void *ctx, struct object *old, struct object *new)

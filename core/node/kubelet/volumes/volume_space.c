@@ -17,6 +17,7 @@
 #include "node/kubelet/status/events.h"
 #include "node/kubelet/status/register.h"
 #include "node/kubelet/volumes/deleted.h"
+#include "node/kubelet/volumes/disks.h"
 
 enum { MIB = 1 << 20, HOST_SHARE_OF_MARGIN = 4, MESSAGE_BYTES = 512 };
 enum { SLOW_PAUSE_MS = 30 * 1000, PAUSE_PER_SLOW_MS = 300 };
@@ -167,25 +168,43 @@ static void publish(void *ctx)
 
 /* ---- measuring ---- */
 
+static int64_t min_host_bytes(const struct volume_space *s)
+{
+    return margin_bytes(s) / HOST_SHARE_OF_MARGIN;
+}
+
 /* hostPaths with less room than this count as full. */
 static int64_t low_host_room_bytes(const struct volume_space *s)
 {
-    return margin_bytes(s) / HOST_SHARE_OF_MARGIN / (s->host_paths_full[0] ? 2 : 4);
+    return min_host_bytes(s) / (s->host_paths_full[0] ? 2 : 4);
+}
+
+static int64_t promised_bytes(const struct disk *d)
+{
+    return d->space.granted_bytes - d->space.filled_bytes +
+           (d->id[0] ? 0 : requested_bytes(d->owner->node));
+}
+
+static int64_t room_bytes(const struct disk *d)
+{
+    return d->space.available_bytes - (d->id[0] ? 0 : keep(d->owner, DISK_BYTES));
 }
 
 /* Deleted volumes give way to what is granted, but on a large disk only as it is being filled: a
  * claim that is created again must not erase its predecessor while it is still empty. */
+static int64_t lacking_for_grants(const struct disk *d)
+{
+    const int64_t size = d->space.available_bytes + d->space.filled_bytes + d->deleted_bytes;
+    const int64_t headroom = clamp(size / HEADROOM_SHARE, MIN_HEADROOM_BYTES, INT64_MAX);
+    return clamp(promised_bytes(d), 0, headroom) - room_bytes(d);
+}
+
 static void reclaim_for_grants(struct disk *d)
 {
     const struct volume_space *s = d->owner;
     const struct disk_space *space = &d->space;
-    const int64_t promised =
-        space->granted_bytes - space->filled_bytes + (d->id[0] ? 0 : requested_bytes(s->node));
-    const int64_t room = space->available_bytes - (d->id[0] ? 0 : keep(s, DISK_BYTES));
-    const int64_t size = space->available_bytes + space->filled_bytes + d->deleted_bytes;
-    const int64_t headroom = clamp(size / HEADROOM_SHARE, MIN_HEADROOM_BYTES, INT64_MAX);
-    int64_t lacking = clamp(promised, 0, headroom) - room;
-    if (d->deleted_bytes && promised > room)
+    int64_t lacking = lacking_for_grants(d);
+    if (d->deleted_bytes && promised_bytes(d) > room_bytes(d))
         d->due_ms = clamp(d->due_ms, 0, loop_now_ms(s->node->loop) + SLOW_PAUSE_MS);
     if (space->host[DISK_BYTES] >= 0 && lacking <= 0)
         lacking = low_host_room_bytes(s) - space->host_room_bytes;
@@ -254,6 +273,7 @@ static void measured(void *ctx, const struct runtime_result *r, const struct dis
 }
 
 struct grants {
+    const struct node *node;
     const char *directory;
     struct buf fields;
 };
@@ -264,7 +284,7 @@ static bool add_grant(void *ctx, struct object *o)
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_REQUEST_ARENA);
     const struct json *volume = object_json(o, &a);
-    const char *path = json_path_cstr(volume, "spec.local.path"), *name = strrchr(path, '/');
+    const char *path = disks_volume_path(g->node, &a, volume), *name = strrchr(path, '/');
     g->fields.failed |= !volume;
     if (name && str_is(str_make(path, (size_t)(name - path)), g->directory) &&
         !deleted_volumes_takes(volume)) {
@@ -279,7 +299,7 @@ static void measure(struct disk *d, const char *directory)
     struct volume_space *s = d->owner;
     const struct runtime *rt = s->node->runtime;
     const int64_t now_ms = loop_now_ms(s->node->loop);
-    struct grants g = {.directory = directory};
+    struct grants g = {.node = s->node, .directory = directory};
     if (d->busy || (!d->outdated && now_ms < d->due_ms))
         return;
     node_text_set(&d->directory, directory);
@@ -295,8 +315,7 @@ static void measure(struct disk *d, const char *directory)
                                                .grants = buf_str(&g.fields),
                                                .grants_unknown = d->grants_unknown,
                                                .keep = {keep(s, DISK_BYTES), keep(s, DISK_INODES)},
-                                               .min_host_bytes =
-                                                   margin_bytes(s) / HOST_SHARE_OF_MARGIN};
+                                               .min_host_bytes = min_host_bytes(s)};
     rt->ops->disk_space(rt->self, &request, measured, d);
     buf_done(&g.fields);
 }
@@ -356,6 +375,25 @@ bool volume_space_reclaim(struct volume_space *s, enum disk_unit unit, int64_t a
 {
     return (s->system.busy && !s->system.responded) ||
            deleted_volumes_reclaim(s->node->deleted_volumes, s->node->o.volumes_dir, unit, amount);
+}
+
+bool volume_space_could_keep(const struct volume_space *s, const char *path, int64_t size_bytes)
+{
+    const struct str id = data_disk_id_of_volume(str_of(path));
+    const struct disk *d = id.n ? map_get(&s->data_disks, id) : &s->system;
+    if (!d || !d->measured)
+        return false;
+    const struct disk_space *space = &d->space;
+    /* Whatever has been written since the measurement may be in this volume. */
+    const int64_t written =
+        id.n ? 0 : clamp(space->available_bytes - s->usage.disk_available_bytes, 0, INT64_MAX);
+    const int64_t beyond_sizes = space->volumes[DISK_BYTES] - space->filled_bytes;
+    const int64_t held = clamp(space->filled_bytes + written, 0, size_bytes) + beyond_sizes;
+    const int64_t needed = held + written - d->deleted_bytes;
+    const bool spares_host_paths =
+        space->host[DISK_BYTES] < 0 || space->host_room_bytes - needed >= low_host_room_bytes(s) ||
+        min_host_bytes(s) - space->host[DISK_BYTES] >= low_host_room_bytes(s);
+    return spares_host_paths && lacking_for_grants(d) + needed <= 0;
 }
 
 void volume_space_refresh(struct volume_space *s)

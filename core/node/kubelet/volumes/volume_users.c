@@ -4,6 +4,7 @@
 #include "kube/volume/storage.h"
 #include "lib/base/limits.h"
 #include "node/kubelet/pod.h"
+#include "node/kubelet/volumes/disks.h"
 #include "node/kubelet/volumes/volumes.h"
 
 static bool mounts(const struct pod *p, struct str path)
@@ -28,9 +29,9 @@ static bool names_claim(const struct pod *p, struct str namespace, struct str cl
     return a.failed;
 }
 
-struct volume_use volume_use_of(const struct json *volume)
+struct volume_use volume_use_of(const struct node *n, struct arena *a, const struct json *volume)
 {
-    return (struct volume_use){json_path_str(volume, "spec.local.path"),
+    return (struct volume_use){str_of(disks_volume_path(n, a, volume)),
                                json_path_str(volume, "spec.claimRef.namespace"),
                                json_path_str(volume, "spec.claimRef.name")};
 }

@@ -9,8 +9,8 @@ struct volume_use {
     struct str namespace, claim; /* may be empty */
 };
 
-/* Refers to the PersistentVolume's text. */
-struct volume_use volume_use_of(const struct json *volume);
+/* Refers to the PersistentVolume's text, and to the arena. */
+struct volume_use volume_use_of(const struct node *n, struct arena *a, const struct json *volume);
 /* The pod has not terminated, and has mounted the path through a claim, or will mount the claim. */
 bool volume_is_used_by(const struct volume_use *use, const struct pod *p);
 

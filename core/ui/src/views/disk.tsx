@@ -26,9 +26,13 @@ interface Row {
 }
 
 /** The directories of a pod and of its logs end with its UID. */
-function ownerOf({ path }: Row, pods: Pod[], volumes: Volume[]): Reference | undefined {
+function ownerOf({ kind, path }: Row, pods: Pod[], volumes: Volume[]): Reference | undefined {
   if (!path) return undefined;
-  const volume = volumes.find(({ spec }) => spec.local?.path === path);
+  // The node's data directory may have changed since a volume was provisioned.
+  const own = kind === "replaced" ? path.slice(0, path.lastIndexOf("+replaced-")) : path;
+  const volume = volumes.find(
+    ({ metadata, spec }) => spec.local && (spec.local.path === own || own.endsWith(`/volumes/${metadata.name}`)),
+  );
   if (volume?.status?.phase === "Bound" && volume.spec.claimRef)
     return { ...volume.spec.claimRef, kind: api.claims.kind };
   const object = volume ?? pods.find(({ metadata: { uid } }) => uid && path.endsWith(uid));
