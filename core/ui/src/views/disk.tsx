@@ -31,7 +31,8 @@ function ownerOf({ kind, path }: Row, pods: Pod[], volumes: Volume[]): Reference
   // The node's data directory may have changed since a volume was provisioned.
   const own = kind === "replaced" ? path.slice(0, path.lastIndexOf("+replaced-")) : path;
   const volume = volumes.find(
-    ({ metadata, spec }) => spec.local && (spec.local.path === own || own.endsWith(`/volumes/${metadata.name}`)),
+    ({ metadata, spec }) =>
+      spec.local && (spec.local.path === own || own.endsWith(`/volumes/${metadata.name}`)),
   );
   if (volume?.status?.phase === "Bound" && volume.spec.claimRef)
     return { ...volume.spec.claimRef, kind: api.claims.kind };
