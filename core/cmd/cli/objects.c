@@ -146,7 +146,10 @@ static int restore(struct objects *o, struct err *err)
     if ((!o->other_cluster && (rc = check_cluster(o, err)) < 0) ||
         (rc = restore_plan_finish(&o->plan, err)) < 0)
         return rc;
-    o->options.time_s = o->info.time_s;
+    const bool is_its_run =
+        o->options.volumes_from && cstr_eq(o->info.origin.backup, o->options.volumes_from);
+    o->options.time_s = is_its_run ? o->info.origin.time_s : o->info.time_s;
+    o->options.cluster_id = o->info.origin.cluster_id;
     return objects_apply(&o->s, &o->plan, o->texts, &o->options, err);
 }
 

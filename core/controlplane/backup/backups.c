@@ -172,8 +172,11 @@ static void write_file(struct backups *b, const struct backup_seal *seal)
     }
     int rc = b->keys.failed ? -E_NOMEM : api_backup_begin(b->o.api, seal ? &own : NULL, &writer);
     mem_wipe(&own, sizeof own);
-    if (rc == 0)
+    if (rc == 0) {
+        str_shorten(writer.origin.backup, sizeof writer.origin.backup, b->order.backup);
+        writer.origin.time_s = b->order.time_s;
         rc = backup_dir_write(b->dir, &b->order, &writer, written, b);
+    }
     if (rc < 0) {
         err_set(&err, -rc, "%s", err_text(rc));
         written(b, rc, &err);

@@ -1,10 +1,10 @@
 /*
- * The leader's part of volume backups and restores (kube/volume/volume_backup.h).
+ * The leader's part of volume backups and restores (kube/volume/volume_job.h).
  *
  * For a Backup with spec.volumes, it stores a password for each node that has a selected claim,
- * keeps status.volumes, and requests a backup of each claim when the Backup has a new file. For a
- * VolumeRestore, it holds the claim and requests the restore. In a restored cluster, it creates one
- * for each volume that is missing. It watches claims and volumes only once there is such an object.
+ * writes the jobs of each run, and keeps status.volumes. For a VolumeRestore, it holds the claim,
+ * resolves the spec to a point, and has that restored. In a restored cluster, it creates one for
+ * each volume that is missing. It watches claims and volumes only once there is such an object.
  */
 #ifndef BACKUP_VOLUMES_H
 #define BACKUP_VOLUMES_H

@@ -23,6 +23,7 @@ const struct health_kind health_kinds[HEALTH_KINDS] = {
     [HEALTH_UPGRADES] = {GROUP, VERSION, "upgrades", "Upgrade", false},
     [HEALTH_CONFIGURATIONS] = {GROUP, VERSION, "nodeconfigurations", "NodeConfiguration", false},
     [HEALTH_BACKUPS] = {GROUP, VERSION, "backups", "Backup", false},
+    [HEALTH_VOLUME_RESTORES] = {GROUP, VERSION, "volumerestores", "VolumeRestore", false},
     [HEALTH_DEPLOYMENTS] = {"apps", "apps/v1", "deployments", "Deployment", true},
     [HEALTH_STATEFUL_SETS] = {"apps", "apps/v1", "statefulsets", "StatefulSet", true},
     [HEALTH_DAEMON_SETS] = {"apps", "apps/v1", "daemonsets", "DaemonSet", true},
@@ -262,6 +263,8 @@ void health_cluster_add(struct health_cluster *c, enum health_kind_id kind,
         add_configuration(c, object);
     else if (kind == HEALTH_BACKUPS)
         add_backup(c, object);
+    else if (kind == HEALTH_VOLUME_RESTORES)
+        health_volume_restore_check(&c->report, object, &c->bad_restores);
     else
         add_workload(c, kind, object);
 }

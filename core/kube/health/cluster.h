@@ -19,6 +19,7 @@ enum health_kind_id {
     HEALTH_UPGRADES,
     HEALTH_CONFIGURATIONS,
     HEALTH_BACKUPS,
+    HEALTH_VOLUME_RESTORES,
     HEALTH_DEPLOYMENTS,
     HEALTH_STATEFUL_SETS,
     HEALTH_DAEMON_SETS,
@@ -35,7 +36,7 @@ struct health_cluster {
     struct health_report report;
     bool listed[HEALTH_KINDS]; /* set by the caller: it has added all objects of the kind */
 
-    unsigned voters, connected, nodes, unready_workloads;
+    unsigned voters, connected, nodes, unready_workloads, bad_restores;
     const char *leader;
     struct json *disconnected, *upgrades;
     struct json *members, *virtual_ips; /* by name; the latter as health_virtual_ip returns them */

@@ -1,11 +1,12 @@
 /* See volume_backups.h. One finding of each kind names the first claim, and counts the others. */
 #include "kube/health/volume_backups.h"
 
+#include "kube/volume/restore_point.h"
 #include "kube/volume/volume_backup.h"
 #include "lib/codec/time.h"
 
 /* A first backup of a large volume takes hours. */
-enum { LATE_MS = 3600 * 1000, FIRST_LATE_MS = 24 * 3600 * 1000 };
+enum { LATE_MS = 3600 * 1000, FIRST_LATE_MS = 24 * 3600 * 1000, NAMED_RESTORES = 20 };
 
 struct claims {
     const struct json *first;
@@ -32,7 +33,7 @@ static void report(struct health_report *r, struct health_finding finding, const
                       more ? more : "", verb, message[0] ? ": " : "", message);
 }
 
-/* Before GATE_BACKUP_CLAIM_REASONS, a status has only the message. */
+/* Before GATE_VOLUME_JOBS, a status has only the message. */
 static struct str reason_of(const struct json *claim)
 {
     const struct str reason = json_path_str(claim, "reason");
@@ -44,13 +45,80 @@ static struct str reason_of(const struct json *claim)
     return reason;
 }
 
-/* A restore that proceeds is no problem until the claim has missed a backup. */
+/* A restore that proceeds is no problem until the claim has missed a backup. One that has failed is
+ * a problem by itself. */
 static bool is_held_up(const struct json *backup, const struct json *claim)
 {
     const struct str reason = reason_of(claim);
-    return str_is(reason, VOLUME_BACKUP_RESTORE_FAILED) ||
-           (str_is(reason, VOLUME_BACKUP_HELD) && json_get(claim, "node") &&
-            !json_equal(json_get(claim, "time"), json_path(backup, "status.volumes.time")));
+    return (str_is(reason, VOLUME_BACKUP_RESTORE_FAILED) || str_is(reason, VOLUME_BACKUP_HELD)) &&
+           json_get(claim, "node") &&
+           !json_equal(json_get(claim, "time"), json_path(backup, "status.volumes.time"));
+}
+
+static void check_repositories(struct health_report *r, const struct health_subject *subject)
+{
+    const char *name = json_path_cstr(subject->object, "metadata.name");
+    for (const struct json *e =
+             json_first(json_path(subject->object, "status.volumes.repositories"));
+         e; e = e->next) {
+        const char *node = json_path_cstr(e, "node"), *message = json_path_cstr(e, "message");
+        if (json_path_bool(e, "damaged", false))
+            health_report_add(
+                r, (struct health_finding){*subject, true, "Repository damaged", NULL},
+                "in the Backup %s, the repository of node %s is damaged: %s", name, node, message);
+        else if (volume_backup_has_phase(e, "Failed"))
+            health_report_add(r,
+                              (struct health_finding){*subject, true, "Verification failed", NULL},
+                              "in the Backup %s, the verification of node %s's repository has "
+                              "failed: %s",
+                              name, node, message);
+    }
+}
+
+static void check_selection(struct health_report *r, const struct health_subject *subject)
+{
+    const struct json *backup = subject->object, *spec = json_path(backup, "spec.volumes");
+    const struct json *c = json_first(json_path(backup, "status.volumes.claims"));
+    while (c && volume_backup_has_phase(c, "Removed"))
+        c = c->next;
+    if (!c && json_path(backup, "status.volumes") && !json_path(backup, "status.volumes.counts") &&
+        (json_count(json_get(spec, "selector")) || json_count(json_get(spec, "namespaces"))))
+        health_report_add(r, (struct health_finding){*subject, false, "No claim selected", NULL},
+                          "the Backup %s selects no claim: check spec.volumes.namespaces and "
+                          "spec.volumes.selector",
+                          json_path_cstr(backup, "metadata.name"));
+}
+
+void health_volume_restore_check(struct health_report *r, const struct json *restore,
+                                 unsigned *count)
+{
+    const struct json *status = json_get(restore, "status");
+    const char *ns = json_path_cstr(restore, "metadata.namespace");
+    const char *name = json_path_cstr(restore, "metadata.name");
+    const bool failed = volume_backup_has_phase(status, "Failed");
+    struct health_finding finding = {{"machine.keelson.dev/v1alpha1", "VolumeRestore", restore},
+                                     true,
+                                     failed ? "Volume restore failed" : "Other backup restored",
+                                     json_path_cstr(restore, "metadata.creationTimestamp")};
+    const bool is_other =
+        volume_backup_has_phase(status, "Succeeded") && json_get(status, "reason");
+    if ((!failed && !is_other) || ++*count > NAMED_RESTORES + 1)
+        return;
+    if (*count > NAMED_RESTORES) {
+        finding.subject.object = NULL;
+        health_report_add(r, finding,
+                          "more restores have failed or taken another backup: see kubectl get "
+                          "volumerestores --all-namespaces");
+    } else if (failed) {
+        health_report_add(r, finding,
+                          "the claim %s/%s is held, because its VolumeRestore has failed: %s", ns,
+                          name, json_path_cstr(status, "message"));
+    } else {
+        health_report_add(r, finding,
+                          "in the restore of the claim %s/%s, %s. To acknowledge that: kubectl "
+                          "delete volumerestore %s --namespace %s",
+                          ns, name, restore_point_explain(r->arena, status), name, ns);
+    }
 }
 
 void health_volume_backups_check(struct health_report *r, const struct json *backup)
@@ -72,6 +140,10 @@ void health_volume_backups_check(struct health_report *r, const struct json *bac
             count(&held, c);
         }
     }
+    if (failed.count && json_path_i64(backup, "status.volumes.counts.failed", 0) > failed.count)
+        failed.count = (unsigned)json_path_i64(backup, "status.volumes.counts.failed", 0);
+    check_repositories(r, &subject);
+    check_selection(r, &subject);
     report(r, (struct health_finding){subject, true, "Volume backup failed", NULL}, &failed,
            "has failed");
     report(r, (struct health_finding){subject, is_problem, "Volume backup overdue", NULL}, &late,

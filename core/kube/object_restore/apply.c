@@ -238,6 +238,8 @@ static struct json *volume_restore_spec(struct restore_step *t, const char *node
     json_set_cstr(a, spec, "time", time);
     json_set_bool(a, spec, "allowLate", true);
     json_set_path(a, spec, "source.node", json_new_cstr(a, node));
+    if (r->options.cluster_id && r->options.cluster_id[0])
+        json_set_path(a, spec, "source.cluster", json_new_cstr(a, r->options.cluster_id));
     return spec;
 }
 

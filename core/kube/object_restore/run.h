@@ -32,7 +32,8 @@ struct restore_line {
 struct restore_options {
     bool dry_run, overwrite, empty_volumes;
     const char *volumes_from; /* the Backup that has the data of local volumes, or NULL */
-    int64_t time_s;           /* of the backup */
+    int64_t time_s;           /* of the backup; or of its run, if that is one of volumes_from */
+    const char *cluster_id;   /* of the cluster that wrote it; NULL or "": unknown */
     bool in_console;          /* notes name its options, and not the flags of the command */
     size_t arena_bytes;       /* for the trees of one object, and again for its responses */
     /* The entry's stored object, which must last as long as the arena. */

@@ -80,8 +80,10 @@
     /* A NodeMachine may have spec.trial, and reasons in its status. The old code is \
      * kube/machine_api/trial_old_form.h, which also serves workers that run 0.4.0. */ \
     X(TYPED_TRIALS, 5, OLD_RELEASE, "") \
-    /* A claim in a Backup's status has the reason why it was skipped. */ \
-    X(BACKUP_CLAIM_REASONS, 5, OLD_RELEASE, "")
+    /* Volume backups and restores are VolumeJobs, and a claim in a Backup's status has the reason \
+     * why it was skipped. The old code is kube/volume/volume_job_old_form.h and its users, which \
+     * also serve workers that run 0.4.0. */ \
+    X(VOLUME_JOBS, 5, OLD_RELEASE, "")
 /* clang-format on */
 
 enum format_gate {

@@ -17,16 +17,24 @@ from waiting import until  # noqa: E402
 world: dict[str, str] = {}
 
 
+def as_node(h: hosts.Hosts, node: str, method: str, path: str) -> int:
+    return h.api().request(method, f"/apis/{VERSION}/{path}", Impersonate_User=f"system:node:{node}", Impersonate_Group="system:nodes")[0]
+
+
 def invalid_objects_are_rejected(h: hosts.Hosts) -> None:
     pods.boot(h)
     bucket = {"endpoint": "http://s3.example.test/api", "bucket": "b", "secretName": "s"}
     specs = [{"volumes": {}}, {"volumes": {}, "s3": bucket}, {"volumes": {"path": "relative"}}, {"volumes": {"path": "/a", "disk": "b"}},
-             {"volumes": {"disk": "b", "memoryMiB": 1}}, {"volumes": {"disk": "b", "secretName": "s"}}]
+             {"volumes": {"disk": "b", "memoryMiB": 1}}, {"volumes": {"disk": "b", "secretName": "s"}},
+             {"volumes": {"disk": "b", "verifyPercent": 101}}]
     objects = [*(thing("Backup", "bad", VERSION, spec=spec) for spec in specs),
-               *(thing("VolumeRestore", "bad", VERSION, spec={"backupName": "b", "path": path}) for path in ("/a", "a/../..", "a/"))]
+               *(thing("VolumeRestore", "bad", VERSION, spec={"backupName": "b", "path": path}) for path in ("/a", "a/../..", "a/")),
+               *(thing("VolumeRestore", "bad", VERSION, spec={"backupName": "b", **spec})
+                 for spec in ({"snapshot": "abc"}, {"undo": True}, {"source": {"cluster": "a"}}, {"allowOtherBackups": True}))]
     said = kubectl(h, "create", "--validate=false", "-f", "-", check=False, input="\n".join(map(json.dumps, objects)))
     same(re.findall(r"is invalid: spec\.([\w.]+):", said),
-         ["volumes", "volumes", "volumes.path", "volumes.path", "volumes.memoryMiB", "volumes.secretName", "path", "path", "path"])
+         ["volumes", "volumes", "volumes.path", "volumes.path", "volumes.memoryMiB", "volumes.secretName", "volumes.verifyPercent", "path", "path", "path",
+          "snapshot", "undo", "time", "source.cluster"])
     typo = thing("Backup", "b", VERSION, spec={"volumes": {"path": "/a", "namespaces": ["default", "shpo"]}})
     assert "there is no namespace shpo" in kubectl(h, "create", "--dry-run=server", "--validate=false", "-f", "-", check=False, input=json.dumps(typo))
     h.api().apply(thing("ClusterRole", "r", "rbac.authorization.k8s.io/v1", rules=[{"apiGroups": ["*"], "resources": ["backups", "volumerestores"], "verbs": ["create"]}]))
@@ -49,20 +57,26 @@ def a_missing_target_is_a_problem_and_the_first_file_has_the_password(h: hosts.H
     shop.reaches("once", "unused", "Skipped", "no pod has used it")
     assert "Problem: in the Backup once, the backup of the claim shop/data has failed" in shop.keelson("health", status=1)
     assert "secrets/volume-repository-node1" in shop.keelson("objects", "list", "--from", "once", "--namespace", "kube-system")
-    job = f"/apis/{VERSION}/nodemachines/node1/volumejob?backup=once"
-    for user, status in ("system:node:node1", 200), ("system:node:node2", 403):
-        same(h.api().request("GET", job, Impersonate_User=user, Impersonate_Group="system:nodes")[0], status)
-    same(h.api().request("GET", job)[0], 403)
+    [job] = h.api().list("volumejobs")
+    world["job"] = job["metadata"]["name"]
+    same((job["spec"]["type"], job["spec"]["nodeName"], job["spec"]["claim"]["name"], job["status"]["phase"]), ("Backup", "node1", "data", "Failed"))
+    for query in f"job={world['job']}", "backup=once":
+        same([as_node(h, node, "GET", f"nodemachines/node1/volumejob?{query}") for node in ("node1", "node2")], [200, 403])
+        same(h.api().request("GET", f"/apis/{VERSION}/nodemachines/node1/volumejob?{query}")[0], 403)
+    same(as_node(h, "node2", "GET", f"nodemachines/node2/volumejob?job={world['job']}"), 409)
+    same([as_node(h, node, "PATCH", f"volumejobs/{world['job']}{part}") for node, part in (("node2", "/status"), ("node1", ""))], [403, 403])
 
 
 def the_retry_succeeds_and_leaves_nothing_behind(h: hosts.Hosts) -> None:
     shop = shop_of(h)
     os.mkdir(f"{h.dir}/target")
     same(shop.reaches("once", "data", "Succeeded")["time"], shop.status("once")["time"])
-    until(lambda: json.dumps(h.api().list("pv")[0]["metadata"]["annotations"]), lambda text: ".backup." not in text)
-    assert "shop/data has a warning: the backup is on the same disk" in shop.keelson("health", status=None) and not Path(h.host("node1").data, "restic").exists()
-    same(h.api().request("GET", f"/apis/{VERSION}/nodemachines/node1/volumejob?backup=once",
-                         Impersonate_User="system:node:node1", Impersonate_Group="system:nodes")[0], 409)
+    [repository] = until(lambda: shop.status("once")["volumes"].get("repositories"), lambda found: found and found[0]["phase"] == "Succeeded")
+    same(repository, {"node": "node1", "phase": "Succeeded", "time": shop.status("once")["time"]})
+    same(shop.status("once")["volumes"]["counts"], {"skipped": 1, "succeeded": 1})
+    assert ".backup." not in json.dumps(h.api().list("pv")[0]["metadata"]["annotations"])
+    assert "shop/data has a warning: the backup is on the same disk" in shop.keelson("health", status=None)
+    same([as_node(h, "node1", "GET", f"nodemachines/node1/volumejob?{query}") for query in (f"job={world['job']}", "backup=once")], [409, 409])
 
 
 def a_restore_waits_for_the_old_pod_and_holds_the_new_one(h: hosts.Hosts) -> None:
@@ -80,6 +94,7 @@ def a_restore_waits_for_the_old_pod_and_holds_the_new_one(h: hosts.Hosts) -> Non
     same(until(lambda: shop.run("next", "cat /tmp/first || true"), lambda text: "top" in text), world["files"])
     [snapshot] = json.loads(shop.restic(Path(h.dir, "target"), "snapshots", "--json", "--no-lock"))
     same(h.api().get("volumerestore", "data", NAMESPACE)["status"]["time"], snapshot["time"][:19] + "Z")  # of the retry, not of the file
+    same(h.api().get("volumerestore", "data", NAMESPACE)["status"]["point"]["snapshot"], snapshot["id"])
     assert "volume=" + h.api().get("pvc", "data", NAMESPACE)["spec"]["volumeName"] in snapshot["tags"], snapshot
 
 
@@ -93,6 +108,7 @@ def a_folder_is_restored_by_itself(h: hosts.Hosts) -> None:
     shop.start("app", "data")
     same(shop.run("app", "cd /v/a && ls -A . 'b[1]' && cat 'b[1]/f' b1/f").split(), [".:", "b1", "b[1]", "b[1]:", "f", "one", "two"])
     h.api().delete(BACKUPS, "once")
+    until(lambda: h.api().list("volumejobs"), lambda jobs: not jobs)
 
 
 hosts.enter_namespace()

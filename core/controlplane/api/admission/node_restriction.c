@@ -16,7 +16,7 @@
 #include "lib/base/str_buffer.h"
 #include "lib/codec/json_index.h"
 #include "kube/volume/storage.h"
-#include "kube/volume/volume_backup.h"
+#include "kube/volume/volume_job_old_form.h"
 #include "kube/volume/volume_copy.h"
 
 static int refuse(struct write *w, const char *fmt, ...) PRINTF_LIKE(2, 3);
@@ -256,7 +256,7 @@ static void level_volume(struct json *volume)
         json_remove(metadata, "finalizers");
     json_remove(json_get(metadata, "annotations"), STORAGE_LOCAL_MADE);
     json_remove(json_get(metadata, "annotations"), STORAGE_CLONE_OF);
-    volume_backup_remove_results(json_get(metadata, "annotations"));
+    volume_job_old_remove_results(json_get(metadata, "annotations"));
     json_remove(metadata, "resourceVersion");
     json_remove(metadata, "managedFields");
 }

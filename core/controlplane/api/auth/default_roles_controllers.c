@@ -162,7 +162,8 @@ const struct default_role default_roles_controllers[] = {
     ROLE("backup-controller",
          "create get list watch|machine.keelson.dev|backups\n"
          "get|machine.keelson.dev|backups/content\n"
-         "patch update|machine.keelson.dev|backups/status volumerestores/status\n"
+         "patch update|machine.keelson.dev|backups/status volumejobs/status volumerestores/status\n"
+         "create delete list update watch|machine.keelson.dev|volumejobs\n"
          "create delete list watch|machine.keelson.dev|volumerestores\ncreate|core|secrets\n"
          "list patch watch|core|persistentvolumeclaims persistentvolumes\n" EVENTS),
     ROLE("ca-rotation-controller",

@@ -197,6 +197,17 @@ static bool allow_slice(struct api *api, const struct auth_ask *ask, const char 
     return field_is_node(api, ask, "spec.nodeName", node) || refuse_unrelated(reason, node);
 }
 
+static bool allow_volume_job(struct api *api, const struct auth_ask *ask, const char *node,
+                             struct buf *reason)
+{
+    if (!ask->subresource[0] && verb_in(ask, "list watch") && selects(ask, "spec.nodeName", node))
+        return true;
+    if (!cstr_eq(ask->subresource, "status") || !verb_in(ask, "patch"))
+        return refuse(reason, "can only list/watch volumejobs with nodeName field selector, and "
+                              "patch their status");
+    return field_is_node(api, ask, "spec.nodeName", node) || refuse_unrelated(reason, node);
+}
+
 static bool allow_certificate_request(struct api *api, const struct auth_ask *ask, const char *node,
                                       struct buf *reason)
 {
@@ -321,6 +332,8 @@ static bool allow_other(struct api *api, const struct auth_ask *ask, const char 
         return verb_in(ask, "get list watch");
     if (cstr_eq(group, "machine.keelson.dev") && cstr_eq(resource, "nodemachines"))
         return allow_machine(ask, node, reason);
+    if (cstr_eq(group, "machine.keelson.dev") && cstr_eq(resource, "volumejobs"))
+        return allow_volume_job(api, ask, node, reason);
     *ret_decided = false;
     return false;
 }

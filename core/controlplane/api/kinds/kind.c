@@ -73,6 +73,7 @@ static const struct kind *const own[] = {
     &kind_notifier,
     &kind_node_configuration,
     &kind_backup,
+    &kind_volume_job,
     &kind_volume_restore,
     &kind_member,
     &kind_node_machine,

@@ -9,6 +9,7 @@
  */
 #include <stdio.h>
 
+#include "lib/base/str_buffer.h"
 #include "controlplane/api/machine/backups.h"
 #include "controlplane/api/machine/machine.h"
 #include "controlplane/api/reply.h"
@@ -17,6 +18,7 @@
 #include "lib/base/log.h"
 #include "lib/base/version.h"
 #include "controlplane/store/backup/backup.h"
+#include "controlplane/store/backup/volume_jobs.h"
 #include "controlplane/store/format.h"
 #include "lib/codec/status_cause.h"
 
@@ -118,6 +120,9 @@ int api_backup_begin(struct api *api, const struct backup_seal *seal, struct bac
                                .program = str_of(arena_printf(&a, "keelson %s", keelson_version)),
                                .seal = seal,
                                .compress = format_allows(store_format(api->store), GATE_COMPRESSED_BACKUPS)};
+    const struct store_value *id = store_get(api->store, STR(BACKUP_CLUSTER_ID_KEY));
+    if (id && store_has_volume_jobs(api->store)) /* or no VolumeRestore could name it */
+        str_shorten(o.origin.cluster_id, sizeof o.origin.cluster_id, store_value_bytes(id));
     int rc = store_snapshot_take(api->store, &o.snapshot);
     if (rc == 0) {
         rc = backup_writer_init(ret_writer, &o);

@@ -1,6 +1,7 @@
 /* Validation of a Backup's spec.volumes. core/controlplane/backup/volumes.h acts on it. */
 #include "controlplane/api/machine/machine.h"
 #include "controlplane/api/server.h"
+#include "controlplane/store/backup/volume_jobs.h"
 #include "controlplane/store/format.h"
 #include "kube/volume/volume_backup.h"
 #include "lib/codec/names.h"
@@ -45,6 +46,15 @@ static void check_rights(struct write *w, const struct field *f, const struct js
                         own[0] ? own : json_path_cstr(spec, "s3.secretName"));
 }
 
+static void check_verify_percent(struct write *w, const struct field *f, const struct json *value)
+{
+    const int64_t percent = json_i64(value, 0);
+    if (percent < 0 || percent > 100)
+        field_invalid_int(&w->errors, f, percent, "must be between 0 and 100");
+    if (!json_absent(value) && !store_has_volume_jobs(w->api->store))
+        field_forbidden(&w->errors, f, VOLUME_JOBS_NEED_FORMAT);
+}
+
 void backup_volumes_validate(struct write *w)
 {
     const struct field *f = FIELD(FIELD(NULL, "spec"), "volumes");
@@ -70,6 +80,7 @@ void backup_volumes_validate(struct write *w)
     if (memory_mib < VOLUME_BACKUP_MIN_MEMORY_MIB || memory_mib > VOLUME_BACKUP_MAX_MEMORY_MIB)
         field_invalid_int(&w->errors, FIELD(f, "memoryMiB"), memory_mib,
                           "must be between 256 and 65536");
+    check_verify_percent(w, FIELD(f, "verifyPercent"), json_get(volumes, "verifyPercent"));
     check_target(w, f, spec);
     check_rights(w, f, spec);
 }

@@ -13,7 +13,8 @@
  *   node_machine.c     the kind NodeMachine; power.c: its subresources `reboot`, `shutdown` and `reset`
  *   repair.c           the subresources of NodeMachine that are passed to the node
  *   scheduled_scaler.c the kind ScheduledScaler; what it wants is done by core/ctl/scaling/scheduled_scaler.c
- *   volume_restore.c   the kind VolumeRestore; volume_job.c: nodemachines/volumejob
+ *   volume_restore.c   the kind VolumeRestore
+ *   volume_job.c       the kind VolumeJob; volume_job_route.c: nodemachines/volumejob
  *   upgrade.c          the kind Upgrade; its controller is core/ctl/upgrade
  */
 #ifndef API_MACHINE_MACHINE_H
@@ -42,7 +43,9 @@ void backup_volumes_validate(struct write *w);
 /* Refuses the write unless its user may get the content of that Backup, and that Secret of kube-system, if any. */
 void backup_check_rights(struct write *w, const struct field *f, const char *backup, const char *secret);
 
-/* nodemachines/volumejob: see storage/volume_backup.h. */
+/* Of a VolumeRestore, or of a VolumeJob's spec.restore; with the writer's rights. */
+void volume_restore_validate_spec(struct write *w, const struct field *f, const struct json *spec);
+/* nodemachines/volumejob: see kube/volume/volume_job.h. */
 void volume_job_serve(struct api_request *r);
 
 #endif

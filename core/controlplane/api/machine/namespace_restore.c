@@ -98,6 +98,7 @@ static int configure(struct restore *x, const struct api_request *r, struct err 
                                  .overwrite = url_flag(&r->url, "overwrite"),
                                  .empty_volumes = url_flag(&r->url, "emptyVolumes"),
                                  .volumes_from = from.n ? arena_str(a, from).p : NULL,
+                                 .cluster_id = arena_str(a, url_param(&r->url, "clusterID")).p,
                                  .time_s = time_text_ms(url_param(&r->url, "time"), 0) / 1000,
                                  .in_console = true,
                                  .arena_bytes = LIMIT_REQUEST_ARENA,

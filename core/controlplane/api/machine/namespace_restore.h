@@ -1,10 +1,10 @@
 /*
  * `keelson objects restore` of one namespace, for the web console: POST /namespace-restore?step=
  *
- *   begin&namespace=&time=[&dryRun][&overwrite][&emptyVolumes][&volumesFrom=]   -> {id}
- *   values&id=           the body is a batch of a backup's values
- * (controlplane/store/backup/in_place.h) next&id=[&status=]   the body is the response to the last
- * `request`
+ *   begin&namespace=&time=[&dryRun][&overwrite][&emptyVolumes][&volumesFrom=][&clusterID=]
+ *       -> {id}
+ *   values&id=           the body is a batch of a backup's values (store/backup/in_place.h)
+ *   next&id=[&status=]   the body is the response to the last `request`
  *       -> {lines: [{outcome, type, name, note}]}, with one of
  *          request: {method, path, body}, waitMs, or done and perhaps failure
  *   abort&id=

@@ -6,8 +6,8 @@
  * sections: u32 kind, u32 payload size, u64 number (from 0), payload, u32 CRC32C of all of that.
  * Kinds with BACKUP_OPTIONAL set are skipped by who does not know them; others are refused.
  *   HEADER   first: i64 revision, i64 seconds since 1970, u32 flags (1: sealed, 2: compressed), u16
- *            size and text of the cluster's id, the same of the program that wrote it; what follows
- *            is skipped
+ *            size and text of the cluster's id, the same of the program that wrote it; since 0.5.0
+ *            the same of the two texts of backup_origin, and its i64; what follows is skipped
  *   SEAL     second if sealed: u32 rounds, 16 bytes salt, 16 bytes id, 32 bytes check
  *   KEYS     at most one, sealed: files of the role keys (core/keys/key_bundle.h)
  *   VALUES   u16 key size, u32 value size, i64 create, modification revision, version, key, value;
@@ -42,8 +42,21 @@ enum {
     BACKUP_OPTIONAL = (int)0x80000000u,
 };
 
-/* The one key that is left out: it tells a cluster from those restored from its backups. */
+/* The keys that are left out. This one tells a cluster from those restored from its backups. */
 #define BACKUP_CLUSTER_ID_KEY "!backup-cluster-id"
+/* In a cluster that was restored by 0.5.0 or later: "TIME NAME" of the file's run, or "- ". */
+#define BACKUP_RESTORED_RUN_KEY "!backup-restored-run"
+
+/* The run that a file belongs to, by which the backups of its volumes are found. */
+struct backup_origin {
+    char cluster_id[BACKUP_TEXT]; /* of BACKUP_CLUSTER_ID_KEY; "": unknown */
+    char backup[BACKUP_TEXT];     /* "": no Backup wrote it, or it is unknown */
+    int64_t time_s;               /* of the run; 0 without a Backup */
+};
+
+enum { BACKUP_RUN_TEXT = 2 * BACKUP_TEXT };
+/* As the value of BACKUP_RESTORED_RUN_KEY. */
+void backup_origin_format(const struct backup_origin *o, char ret_text[BACKUP_RUN_TEXT]);
 
 /* ---- sealing ---- */
 
@@ -70,6 +83,7 @@ struct backup_options {
     struct str cluster, program;     /* cut at BACKUP_TEXT; borrowed for the call */
     const struct backup_seal *seal;  /* NULL: in plain; borrowed for the call, its keys until the end */
     bool compress;
+    struct backup_origin origin;
 };
 
 struct backup_writer {
@@ -79,6 +93,7 @@ struct backup_writer {
     bool compress;
     int64_t time_s;
     char cluster[BACKUP_TEXT], program[BACKUP_TEXT];
+    struct backup_origin origin;
     struct sha256 sum;
     uint8_t header_sum[SHA256_BYTES], file_sum[SHA256_BYTES]; /* file_sum: of the trailer */
     uint64_t number, values;
@@ -110,6 +125,7 @@ struct backup_info {
     uint64_t values, bytes;
     size_t passphrase_form; /* which of codec/passphrase_text.h has opened it */
     char cluster[BACKUP_TEXT], program[BACKUP_TEXT];
+    struct backup_origin origin;
 };
 
 /* Who reads. Called as the parts come, before the whole is known to be good: what was made of them

@@ -3,6 +3,8 @@
 #include <string.h>
 
 #include "lib/codec/passphrase_text.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/time.h"
 #include "controlplane/store/backup/backup_int.h"
 #include "controlplane/store/crc32c.h"
 #include "controlplane/store/disk/format.h"
@@ -93,6 +95,24 @@ static bool take_text(struct str *rest, char text[BACKUP_TEXT])
     return true;
 }
 
+void backup_origin_format(const struct backup_origin *o, char ret_text[BACKUP_RUN_TEXT])
+{
+    char time[TIME_TEXT];
+    time_format(o->time_s * 1000000, time);
+    STR_MUST_FORMAT(ret_text, BACKUP_RUN_TEXT, "%s %s", o->backup[0] ? time : "-", o->backup);
+}
+
+/* Releases before 0.5.0 wrote none. */
+static struct backup_origin origin_of(struct str rest)
+{
+    struct backup_origin o = {0};
+    if (!take_text(&rest, o.cluster_id) || !take_text(&rest, o.backup) || rest.n < sizeof(uint64_t) ||
+        get_u64(rest.p) > (uint64_t)BACKUP_TIME_MOST)
+        return (struct backup_origin){0};
+    o.time_s = (int64_t)get_u64(rest.p);
+    return o;
+}
+
 static int read_header(struct reader *r, struct str payload)
 {
     struct backup_info *i = &r->info;
@@ -108,6 +128,7 @@ static int read_header(struct reader *r, struct str payload)
     if (i->revision < 1 || i->time_s < 0 || i->time_s > BACKUP_TIME_MOST || flags & ~known || !take_text(&rest, i->cluster) ||
         !take_text(&rest, i->program))
         return corrupt(r, "a bad header");
+    i->origin = origin_of(rest);
     sha256_of(buf_str(&r->section), r->header_sum);
     r->have_header = true;
     return r->visitor->header ? r->visitor->header(r->visitor->ctx, i, r->err) : 0;

@@ -19,6 +19,7 @@ int backup_writer_init(struct backup_writer *w, const struct backup_options *o)
     *w = (struct backup_writer){.snapshot = store_snapshot_ref(o->snapshot),
                                 .aead = aead,
                                 .compress = o->compress,
+                                .origin = o->origin,
                                 .time_s = o->time_s};
     if (o->seal)
         w->seal = *o->seal;
@@ -91,6 +92,10 @@ static void put_header(struct backup_writer *w, struct buf *out)
     buf_append(&w->plain, fixed, sizeof fixed);
     put_text(&w->plain, w->cluster);
     put_text(&w->plain, w->program);
+    put_text(&w->plain, w->origin.cluster_id);
+    put_text(&w->plain, w->origin.backup);
+    put_u64(fixed, (uint64_t)w->origin.time_s);
+    buf_append(&w->plain, fixed, sizeof(uint64_t));
     size_t from = buf_len(out);
     section_put(w, out, BACKUP_HEADER, buf_str(&w->plain));
     if (!out->failed)
@@ -129,7 +134,7 @@ static bool add_value(void *ctx, struct store_value *v)
     struct backup_writer *w = ctx;
     struct str key = store_value_key(v);
     char head[BACKUP_VALUE_HEAD];
-    if (str_is(key, BACKUP_CLUSTER_ID_KEY) || replace_is_in_area(key))
+    if (str_is(key, BACKUP_CLUSTER_ID_KEY) || str_is(key, BACKUP_RESTORED_RUN_KEY) || replace_is_in_area(key))
         return true;
     put_u16(head, (uint16_t)v->key_size);
     put_u32(head + 2, v->size);

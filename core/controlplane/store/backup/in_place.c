@@ -39,6 +39,7 @@ static const struct kept {
     {MACHINE "nodeconfigurations/", false},
     {MACHINE "nodemachines/", true},
     {MACHINE "upgrades/", true},
+    {MACHINE "volumejobs/", true},
     {MACHINE "volumerestores/", true},
     {"/resource.k8s.io/resourceslices/", false},
     {"/storage.k8s.io/csinodes/", false},

@@ -42,12 +42,10 @@ static int64_t first_revision(const struct backup_info *info, int64_t now_s)
     return info->revision + RESTORE_SKIP + age_s * RESTORE_SKIP_PER_SECOND;
 }
 
-static int note_restore(struct store *s, const struct backup_info *info, struct err *err)
+static int note(struct store *s, struct str key, const char *text, struct err *err)
 {
     struct store_value *v, *old = NULL;
-    char time[TIME_TEXT];
-    time_format(info->time_s * 1000000, time);
-    int rc = store_value_new(STR(IN_PLACE_DONE_KEY), str_of(time), s->o.attach_free, &v);
+    int rc = store_value_new(key, str_of(text), s->o.attach_free, &v);
     if (rc == 0) {
         v->create_revision = v->mod_revision = s->revision;
         v->version = 1;
@@ -56,6 +54,15 @@ static int note_restore(struct store *s, const struct backup_info *info, struct 
         store_value_unref(v);
     }
     return rc < 0 ? err_set(err, -rc, "restoring: %s", err_text(rc)) : 0;
+}
+
+static int note_restore(struct store *s, const struct backup_info *info, struct err *err)
+{
+    char time[TIME_TEXT], run[BACKUP_RUN_TEXT];
+    backup_origin_format(&info->origin, run);
+    time_format(info->time_s * 1000000, time);
+    const int rc = note(s, STR(IN_PLACE_DONE_KEY), time, err);
+    return rc < 0 ? rc : note(s, STR(BACKUP_RESTORED_RUN_KEY), run, err);
 }
 
 static int read_backup(struct store *s, struct err *err)

@@ -4,7 +4,7 @@
  * cluster sees that history is gone (-E_EXPIRED) and lists anew, whatever was written there after
  * the backup. Values keep their revisions. IN_PLACE_DONE_KEY is written, as by a restore in
  * place, so that its revision tells which objects are older than the restore. Its value is the
- * backup's time in RFC 3339, as of which missing volumes are restored.
+ * backup's time in RFC 3339, as of which missing volumes are restored. So is BACKUP_RESTORED_RUN_KEY.
  *
  * The whole backup is read and checked before the directory is touched. Then the file "restoring"
  * says that what is there is not yet a store; it goes when the store has opened. A directory with

@@ -596,6 +596,21 @@ static void backup_cells(struct printers_row *row, const struct json *o)
     put_path(row, o, json_path(o, "status.message") ? "status.message" : "status.s3.message");
 }
 
+static void volume_job_cells(struct printers_row *row, const struct json *o)
+{
+    const struct json *restore = json_path(o, "spec.restore");
+    const bool current = json_equal(json_path(o, "status.observedGeneration"), json_path(o, "metadata.generation"));
+    printers_put_name(row, o);
+    put_path(row, o, "spec.type");
+    put_path(row, o, "spec.nodeName");
+    printers_put_or(row, json_path_cstr(restore ? restore : json_get(o, "spec"), "backupName"), "<none>");
+    printers_put_or(row, json_path_cstr(o, "spec.claim.namespace"), "<none>");
+    printers_put_or(row, json_path_cstr(o, "spec.claim.name"), "<none>");
+    printers_put_or(row, current ? json_path_cstr(o, "status.phase") : "", "Pending");
+    printers_put_created(row, o);
+    put_path(row, o, "status.message");
+}
+
 static void volume_restore_cells(struct printers_row *row, const struct json *o)
 {
     printers_put_name(row, o);
@@ -664,6 +679,7 @@ const struct printers_kind printers_others[] = {
      "Name|Type|NominalConcurrencyShares|Queues|HandSize|QueueLengthLimit|Age",
      priority_level_cells},
     {"machine.keelson.dev", "backups", "Name|Schedule|Suspend|Phase|Last|Size|#Files|Upload|Age|Message+", backup_cells},
+    {"machine.keelson.dev", "volumejobs", "Name|Type|Node|Backup|Claim Namespace|Claim|Phase|Age|Message", volume_job_cells},
     {"machine.keelson.dev", "volumerestores", "Name|Backup|Phase|As Of|Age|Message", volume_restore_cells},
     {"machine.keelson.dev", "addressgroups", "Name|Namespaces|Pods|Port|Addresses|Age", address_group_cells},
     {"machine.keelson.dev", "certificaterevocations", "Name|User|Issued Before|Key|Age|Reason", revocation_cells},

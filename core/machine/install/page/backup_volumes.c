@@ -43,13 +43,23 @@ void backup_volumes_add_volume(struct backup_volumes *b, const struct json *volu
         json_set_bool(a, v->json, "onDataDisk", true);
 }
 
-static const struct json *summarize(struct arena *a, const struct json *backup)
+void backup_volumes_begin(struct backup_volumes *b, const struct backup_info *info)
 {
+    time_format(info->time_s * 1000000, b->time);
+    backup_origin_format(&info->origin, b->run);
+}
+
+static const struct json *summarize(const struct backup_volumes *b, const struct json *backup)
+{
+    struct arena *a = b->arena;
     static const char *const paths[] = {"metadata.name", "spec.volumes.disk", "spec.volumes.path",
                                         "status.volumes.time"};
     struct json *summary = json_new(a, JSON_OBJECT);
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++)
         json_set_path(a, summary, paths[i], json_new_str(a, json_path_str(backup, paths[i])));
+    json_append(a,
+                json_set_path(a, summary, "status.volumes.predecessors", json_new(a, JSON_ARRAY)),
+                volume_backup_predecessor(a, backup, str_of(b->time), str_of(b->run)));
     return summary;
 }
 
@@ -58,10 +68,10 @@ void backup_volumes_add_backup(struct backup_volumes *b, struct arena *scratch,
 {
     struct arena *a = b->arena;
     const struct json *first = json_first(json_path(backup, "status.volumes.claims"));
-    const struct json *summary = first ? summarize(a, backup) : NULL;
+    const struct json *summary = first ? summarize(b, backup) : NULL;
     for (const struct json *c = first; c; c = c->next) {
         struct listed *v = map_get(&b->by_claim, claim_of(scratch, c));
-        if (!v || !volume_backup_covers(c) ||
+        if (!v || !json_get(c, "node") || volume_backup_has_phase(c, "Removed") ||
             (v->backup && !volume_backup_is_preferred(summary, v->backup)))
             continue;
         v->backup = summary;

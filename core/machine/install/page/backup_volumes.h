@@ -2,8 +2,10 @@
 #ifndef INSTALL_PAGE_BACKUP_VOLUMES_H
 #define INSTALL_PAGE_BACKUP_VOLUMES_H
 
+#include "controlplane/store/backup/backup.h"
 #include "lib/base/map.h"
 #include "lib/codec/json.h"
+#include "lib/codec/time.h"
 
 enum { BACKUP_VOLUMES_MAX = 1000 };
 
@@ -15,9 +17,12 @@ struct backup_volumes {
     struct json *volumes;
     size_t omitted; /* beyond BACKUP_VOLUMES_MAX */
     struct map by_claim;
+    char time[TIME_TEXT];      /* of the file */
+    char run[BACKUP_RUN_TEXT]; /* as BACKUP_RESTORED_RUN_KEY has it */
 };
 
-/* With each PersistentVolume, and then with each Backup. A failure shows in the arena. */
+void backup_volumes_begin(struct backup_volumes *b, const struct backup_info *info);
+/* Then with each PersistentVolume, and then with each Backup. A failure shows in the arena. */
 void backup_volumes_add_volume(struct backup_volumes *b, const struct json *volume);
 void backup_volumes_add_backup(struct backup_volumes *b, struct arena *scratch,
                                const struct json *backup);

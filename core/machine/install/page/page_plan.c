@@ -137,10 +137,17 @@ static void keep_passphrase(struct draft *d, size_t form)
     mem_wipe(&forms, sizeof forms);
 }
 
+static int take_backup_header(void *ctx, const struct backup_info *info, struct err *err)
+{
+    (void)err;
+    backup_volumes_begin(&((struct draft *)ctx)->nodes.volumes, info);
+    return 0;
+}
+
 static int read_backup(struct draft *d, struct err *err)
 {
     const struct backup_visitor visitor = {
-        .keys = take_backup_ca, .value = take_backup_value, .ctx = d};
+        .header = take_backup_header, .keys = take_backup_ca, .value = take_backup_value, .ctx = d};
     struct backup_info info;
     char time[TIME_TEXT];
     d->nodes = (struct backup_nodes){.arena = d->arena,

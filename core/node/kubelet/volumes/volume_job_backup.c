@@ -1,76 +1,46 @@
 /*
- * The backup of the volumes that share a pod. See volume_jobs.h.
+ * The backup of the volumes that share a pod, and the care of the repository. See volume_jobs.h.
  *
  * The repository is opened first, so that no pod is frozen for a target that is away. The snapshots
  * are committed last, because a copy can be removed while restic reads it.
  */
-#include "kube/volume/volume_backup.h"
+#include "lib/port/crypto.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/volumes/volume_jobs_int.h"
 
-static const struct json *claims_of(const struct volume_job *j)
+enum { ATTEMPT_BYTES = 8 };
+
+static const char *expiry_warning(struct volume_job *j, const struct operation_result *r)
 {
-    return json_get(j->arguments, "claims");
+    const char *text =
+        r->rc < 0 ? arena_printf(&j->arena, "old backups could not be deleted: %s", r->message)
+                  : "";
+    return text ? text : "";
 }
 
-static bool is_in_job(const struct volume_job *j, const char *volume)
+static void succeed(struct volume_job *j, const char *warning)
 {
     for (size_t i = 0; i < j->count; i++)
-        if (cstr_eq(j->volumes[i], volume))
-            return true;
-    return false;
+        json_set_str(&j->arena, j->results[i], "time", json_path_str(j->members[i], "spec.time"));
+    volume_job_end(j, "Succeeded", warning);
 }
 
-static void add_volumes_of_same_pods(struct volume_job *j)
-{
-    for (size_t i = 0; i < j->count; i++)
-        for (const struct json *c = json_first(claims_of(j));
-             c && j->count < VOLUME_COPY_MAX_VOLUMES; c = c->next)
-            if (!is_in_job(j, c->key.p) && volume_job_is_due(j, c->key.p, false) &&
-                volume_copy_share_pod(j->node, j->volumes[i], c->key.p)) {
-                j->volumes[j->count] = c->key.p;
-                j->results[j->count++] = json_new(&j->arena, JSON_OBJECT);
-            }
-}
+/* ---- Backup ---- */
 
-/* Pruning reads the whole repository's metadata, so it is done once for all volumes. */
-static bool is_last(struct volume_job *j)
+static void expired_after_last(void *ctx, const struct operation_result *r)
 {
-    for (const struct json *c = json_first(claims_of(j)); c; c = c->next)
-        if (!is_in_job(j, c->key.p) && volume_job_is_due(j, c->key.p, true))
-            return false;
-    return true;
-}
-
-static bool is_retry(struct volume_job *j)
-{
-    for (size_t i = 0; i < j->count; i++) {
-        const struct json *result =
-            volume_backup_result(&j->arena, volume_job_volume(j, j->volumes[i]), str_of(j->name));
-        if (str_is(json_path_str(result, "request"), j->request) &&
-            volume_backup_has_phase(result, "Failed"))
-            return true;
-    }
-    return false;
+    succeed(ctx, expiry_warning(ctx, r));
 }
 
 static void committed(void *ctx, const struct operation_result *r)
 {
     struct volume_job *j = ctx;
-    j->operating = false;
     if (r->rc < 0)
         volume_job_fail(j, r->rc, r->message);
+    else if (j->is_old_form && volume_job_old_is_last(j))
+        volume_job_step(j, "expire", expired_after_last);
     else
-        volume_job_end(j, "Succeeded", json_path_cstr(r->body, "warning"));
-}
-
-static void commit(struct volume_job *j)
-{
-    volume_copy_release(j->copy);
-    j->copy = NULL;
-    json_set_bool(&j->arena, j->arguments, "retry", is_retry(j));
-    json_set_bool(&j->arena, j->arguments, "forget", is_last(j));
-    volume_job_operate(j, OPERATION_RESTIC, "commit", committed);
+        succeed(j, "");
 }
 
 static const char *warning_of(const struct json *body)
@@ -87,13 +57,8 @@ static void backed_up(void *ctx, const struct operation_result *r)
     struct volume_job *j = ctx;
     struct arena *a = &j->arena;
     struct json *result = j->results[j->at];
-    j->operating = false;
-    if (j->failure.code || r->rc == -E_BUSY || node_is_shutting_down(j->node)) {
-        volume_job_fail(j, r->rc, j->failure.text);
-        return;
-    }
-    if (r->rc < 0) { /* all fail, because a retry of one would copy it at another moment */
-        volume_job_fail(j, r->rc, r->message);
+    if (j->failure.code || r->rc < 0) { /* all fail: a retry of one would be of another moment */
+        volume_job_fail(j, r->rc, j->failure.code ? j->failure.text : r->message);
         return;
     }
     const char *warning = warning_of(r->body);
@@ -113,16 +78,18 @@ static void back_up_next(struct volume_job *j)
 {
     struct arena *a = &j->arena;
     if (j->at == j->count) {
-        commit(j);
+        volume_copy_release(j->copy);
+        j->copy = NULL;
+        volume_job_step(j, "commit", committed);
         return;
     }
-    const struct json *claim = json_get(claims_of(j), j->volumes[j->at]);
+    const struct json *claim = json_path(j->members[j->at], "spec.claim");
     json_set_str(a, j->arguments, "namespace", json_path_str(claim, "namespace"));
     json_set_str(a, j->arguments, "claim", json_path_str(claim, "name"));
     json_set_cstr(a, j->arguments, "volume", j->volumes[j->at]);
     json_set_cstr(a, j->arguments, "path", volume_copy_path(j->copy, j->at));
     json_set_bool(a, j->arguments, "live", volume_copy_is_live(j->copy, j->at));
-    volume_job_operate(j, OPERATION_RESTIC, "backup", backed_up);
+    volume_job_step(j, "backup", backed_up);
 }
 
 static void copy_ready(void *ctx)
@@ -137,7 +104,7 @@ static void copy_failed(void *ctx, int rc, const char *message)
 {
     struct volume_job *j = ctx;
     err_set(&j->failure, -rc, "%s", message);
-    if (!j->operating)
+    if (!j->step_done)
         volume_job_fail(j, rc, j->failure.text);
 }
 
@@ -146,18 +113,71 @@ static void opened(void *ctx, const struct operation_result *r)
     struct volume_job *j = ctx;
     const struct volume_copy_request request = {
         .volumes = j->volumes, .count = j->count, .handlers = {copy_ready, copy_failed}, .ctx = j};
-    j->operating = false;
-    const int rc = r->rc < 0 ? r->rc : volume_copy_start(j->node, &request, &j->copy);
+    int rc = r->rc < 0 ? r->rc : j->canceled ? -E_BUSY : 0;
+    for (size_t i = 0; i < j->count && rc == 0; i++)
+        rc = volume_jobs_is_restoring(j->all, j->volumes[i]) ? -E_BUSY : 0;
+    if (rc == 0)
+        rc = volume_copy_start(j->node, &request, &j->copy);
     if (rc < 0)
         volume_job_fail(j, rc, r->rc < 0 ? r->message : err_text(rc));
 }
 
 void volume_job_back_up(struct volume_job *j)
 {
-    if (!json_get(claims_of(j), j->volumes[0])) { /* its annotation is about to be removed */
-        volume_job_fail(j, -E_BUSY, "");
+    struct arena *a = &j->arena;
+    uint8_t random[ATTEMPT_BYTES];
+    char attempt[2 * ATTEMPT_BYTES + 1];
+    bool is_retry = false;
+    for (size_t i = 0; i < j->count; i++)
+        is_retry |= volume_job_has_phase(j->members[i], "Failed");
+    crypto_random(random, sizeof random);
+    hex_encode(attempt, random, sizeof random);
+    json_set_cstr(a, j->arguments, "attempt", attempt);
+    json_set_bool(a, j->arguments, "retry", is_retry);
+    json_set_str(a, j->arguments, "time", json_path_str(j->members[0], "spec.time"));
+    volume_job_step(j, "open", opened);
+}
+
+/* ---- Verify ---- */
+
+/* Damage also keeps restic from deleting, and says more. */
+static void verified(void *ctx, const struct operation_result *r)
+{
+    struct volume_job *j = ctx;
+    const bool damaged = json_path_bool(r->body, "damaged", false);
+    if (r->rc < 0) {
+        volume_job_fail(j, r->rc, r->message);
         return;
     }
-    add_volumes_of_same_pods(j);
-    volume_job_operate(j, OPERATION_RESTIC, "open", opened);
+    json_set_bool(&j->arena, j->results[0], "damaged", damaged);
+    if (damaged)
+        volume_job_end(j, "Succeeded", json_path_cstr(r->body, "warning"));
+    else if (j->failure.code)
+        volume_job_fail(j, -E_IO, j->failure.text);
+    else
+        succeed(j, json_path_cstr(r->body, "warning"));
+}
+
+static void expired(void *ctx, const struct operation_result *r)
+{
+    struct volume_job *j = ctx;
+    if (r->rc < 0)
+        err_set(&j->failure, -r->rc, "%s", expiry_warning(j, r));
+    if (r->rc == -E_BUSY)
+        volume_job_fail(j, r->rc, "");
+    else
+        volume_job_step(j, "verify", verified);
+}
+
+static void opened_to_verify(void *ctx, const struct operation_result *r)
+{
+    if (r->rc < 0)
+        volume_job_fail(ctx, r->rc, r->message);
+    else
+        volume_job_step(ctx, "expire", expired);
+}
+
+void volume_job_verify(struct volume_job *j)
+{
+    volume_job_step(j, "open", opened_to_verify);
 }

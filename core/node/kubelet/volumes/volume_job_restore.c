@@ -1,11 +1,10 @@
-/* The restore of a volume, or of a part of it. See volume_jobs.h. */
+/* The restore of a volume, or of a part of it, and its undo. See volume_jobs.h. */
 #include "kube/volume/storage.h"
-#include "kube/volume/volume_backup.h"
-#include "lib/base/limits.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/pod.h"
 #include "node/kubelet/server/server.h"
 #include "node/kubelet/volumes/disks.h"
+#include "node/kubelet/volumes/replaced.h"
 #include "node/kubelet/volumes/volume_jobs_int.h"
 #include "node/kubelet/volumes/volume_keys.h"
 #include "node/kubelet/volumes/volumes_int.h"
@@ -48,68 +47,106 @@ static bool is_in_use(struct volume_job *j, const struct json *volume, struct er
            err_set(why, E_BUSY, "an import into the volume is in progress");
 }
 
-static void finished(void *ctx, const struct operation_result *r)
+static const char *text_of(const struct volume_job *j, const char *path)
+{
+    return json_path_cstr(j->members[0], path);
+}
+
+static void add_warning(struct volume_job *j, const char *warning)
+{
+    const char *before = json_path_cstr(j->results[0], "message");
+    if (warning[0])
+        json_set_cstr(&j->arena, j->results[0], "message",
+                      arena_printf(&j->arena, "%s%s%s", before, before[0] ? "; " : "", warning));
+}
+
+static void replaced(void *ctx, int rc, const char *message)
 {
     struct volume_job *j = ctx;
-    j->operating = false;
-    if (j->failure.code) {
-        volume_job_fail(j, -j->failure.code, j->failure.text);
-    } else if (r->rc < 0) {
+    if (rc < 0) {
+        volume_job_fail(j, rc, message);
+        return;
+    }
+    disks_made(j->node->disks, j->volumes[0]);
+    add_warning(j, message);
+    if (j->point)
+        json_set_str(&j->arena, j->results[0], "time", json_path_str(j->point, "readTime"));
+    volume_job_end(j, "Succeeded", "");
+}
+
+static void discarded(void *ctx, int rc, const char *message)
+{
+    struct volume_job *j = ctx;
+    (void)rc; /* the next attempt removes it */
+    (void)message;
+    volume_job_fail(j, -j->failure.code, j->failure.text);
+}
+
+static void staged(void *ctx, const struct operation_result *r)
+{
+    struct volume_job *j = ctx;
+    const char *part = json_path_cstr(j->arguments, "part");
+    if (r->rc == -E_BUSY) {
         volume_job_fail(j, r->rc, r->message);
+    } else if (r->rc < 0 || j->canceled) {
+        err_set(&j->failure, r->rc < 0 ? -r->rc : E_GONE, "the volume is unchanged: %s",
+                r->message);
+        replaced_discard(j->node, j->volume, part, discarded, j);
     } else {
-        disks_made(j->node->disks, j->volumes[0]);
-        volume_job_end(j, "Succeeded", json_path_cstr(j->arguments, "warning"));
+        add_warning(j, json_path_cstr(r->body, "warning"));
+        if (json_path_bool(j->point, "incomplete", false) && !json_get(j->results[0], "message"))
+            add_warning(j, "some files were unreadable during that backup, and are missing: an "
+                           "earlier backup may have them");
+        j->replacing = true;
+        replaced_commit(j->node, j->volume, part, text_of(j, "spec.restoreUID"), replaced, j);
     }
 }
 
-bool volume_job_is_canceled(struct volume_job *j)
+/* NULL: the job has ended. */
+static const struct json *take_volume(struct volume_job *j)
 {
-    CLEANUP_ARENA struct arena a;
-    arena_init(&a, LIMIT_REQUEST_ARENA);
-    const struct json *volume =
-        object_json(cache_get(disks_volumes(j->node->disks), "", j->volumes[0]), &a);
-    const struct str request =
-        volume_backup_annotation(volume, VOLUME_JOB_REQUEST, STR(VOLUME_JOB_RESTORE));
-    if (!json_path_str(j->arguments, "part").n && !json_get(j->arguments, "replace"))
-        j->canceled |= !str_is(request, j->request);
-    return j->canceled;
-}
-
-static void restored(void *ctx, const struct operation_result *r)
-{
-    struct volume_job *j = ctx;
-    if (r->rc < 0)
-        err_set(&j->failure, -r->rc, "the volume is unchanged: %s", r->message);
-    else if (volume_job_is_canceled(j))
-        err_set(&j->failure, E_GONE, "its VolumeRestore was deleted");
-    else
-        json_set_str(&j->arena, j->results[0], "time", json_path_str(r->body, "time"));
-    json_set_str(&j->arena, j->arguments, "warning", json_path_str(r->body, "warning"));
-    json_set_bool(&j->arena, j->arguments, "replace", !j->failure.code);
-    if (r->rc == -E_BUSY || json_path_str(j->arguments, "part").n)
-        finished(j, r);
-    else
-        volume_job_operate(j, OPERATION_FINISH_IMPORT, NULL, finished);
-}
-
-void volume_job_restore(struct volume_job *j)
-{
-    struct arena *a = &j->arena;
-    const struct json *volume = volume_job_volume(j, j->volumes[0]);
+    const struct json *volume = volume_job_volume(j);
     struct err why = {0};
-    const enum runtime_encryption encryption = volume_keys_encryption(j->node, volume);
-    if (!volume || (encryption && volume_keys_are_awaited(j->node->volume_keys))) {
+    if (!volume || j->canceled || volume_jobs_is_backing_up(j->all, j->volumes[0]) ||
+        (volume_keys_encryption(j->node, volume) &&
+         volume_keys_are_awaited(j->node->volume_keys))) {
         volume_job_fail(j, -E_BUSY, "");
-        return;
+        return NULL;
     }
     if (is_in_use(j, volume, &why)) {
         volume_job_end(j, "Pending", why.text);
-        return;
+        return NULL;
     }
     j->restoring = true;
-    json_set_str(a, j->arguments, "path", json_path_str(volume, "spec.local.path"));
-    json_set_i64(a, j->arguments, "sizeBytes", storage_volume_size(volume));
-    json_set_bool(a, j->arguments, "make", !storage_annotation(volume, STORAGE_LOCAL_MADE).n);
-    json_set_i64(a, j->arguments, "encryption", encryption);
-    volume_job_operate(j, OPERATION_RESTIC, "restore", restored);
+    return volume;
+}
+
+static void stage(struct volume_job *j)
+{
+    struct arena *a = &j->arena;
+    if (!j->point || !volume_job_use_repository(j, json_path_str(j->point, "node"))) {
+        volume_job_fail(j, -E_NOT_FOUND, j->point ? "its repository is unknown" : j->failure.text);
+        return;
+    }
+    json_set_str(a, j->arguments, "snapshot", json_path_str(j->point, "snapshot"));
+    json_set_str(a, j->arguments, "path", json_path_str(j->volume, "spec.local.path"));
+    json_set_i64(a, j->arguments, "sizeBytes", storage_volume_size(j->volume));
+    json_set_bool(a, j->arguments, "make", !storage_annotation(j->volume, STORAGE_LOCAL_MADE).n);
+    json_set_i64(a, j->arguments, "encryption", volume_keys_encryption(j->node, j->volume));
+    volume_job_step(j, "restore", staged);
+}
+
+/* Only a job that was meant for release 0.4.0 has no point. */
+void volume_job_restore(struct volume_job *j)
+{
+    if (!(j->volume = take_volume(j)))
+        return;
+    j->point = json_path(j->members[0], "spec.point");
+    j->replacing = json_path_bool(j->members[0], "spec.restore.undo", false);
+    if (j->replacing)
+        replaced_undo(j->node, j->volume, text_of(j, "spec.restoreUID"), replaced, j);
+    else if (j->point)
+        stage(j);
+    else
+        volume_job_find_point(j, stage);
 }

@@ -1,11 +1,14 @@
 /*
- * The node's part of volume backups and restores (kube/volume/volume_backup.h). It runs one job at
- * a time, backups last, and repeats one that failed after a growing pause.
+ * The node's part of volume backups and restores (kube/volume/volume_job.h). It runs one job of
+ * each lane at a time, so that a backup never holds up a restore, and repeats one that failed after
+ * a growing pause. A job whose object is deleted is stopped.
  *
- *   backup    open the repository -> copy the volumes that share a pod (volume_copy.h)
- *             -> back up each -> commit the snapshots -> report
- *   restore   wait until no pod uses the volume -> restore into staging -> exchange -> report
- *   check     open the volume's directory -> report whether it is missing
+ *   write  Verify    forget expired snapshots -> verify the repository
+ *          Backup    open the repository -> copy the volumes that share a pod (volume_copy.h)
+ *                    -> back up each -> commit the snapshots
+ *   read   Check     open the volume's directory
+ *          List      list each repository -> select a point
+ *          Restore   wait until no pod uses the volume -> restore into staging -> replace
  *
  * It remembers nothing across a restart: a job without a reported success is simply run again.
  */

@@ -56,7 +56,9 @@ export async function restoreNamespace(
 ): Promise<void> {
   const send = <T>(query: Query, body?: Blob): Promise<T> =>
     requestJson(PATH, { method: "POST", query, body, signal });
-  const { id } = await send<{ id: string }>({ step: "begin", time: file.time, ...choices });
+  const { origin } = file;
+  const time = origin?.backup && origin.backup === choices.volumesFrom ? origin.time : file.time;
+  const { id } = await send<{ id: string }>({ step: "begin", time, clusterID: origin?.clusterID, ...choices });
   let step: Step = { lines: [] };
   try {
     for await (const { body } of batchesOf(valuesFor(file, choices.namespace)))

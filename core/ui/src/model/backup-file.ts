@@ -19,6 +19,8 @@ export interface BackupFile {
   time: string;
   cluster: string;
   program: string;
+  /** The run that it belongs to, if it was written by 0.5.0 or later. */
+  origin?: { clusterID: string; backup: string; time: string };
   count: number;
   /** Throws, at the latest at its end, if any is wrong or missing. */
   values(): AsyncIterable<[key: Bytes, value: Bytes]>;
@@ -156,6 +158,13 @@ export async function openBackup(bytes: Bytes, passphrase: string): Promise<Back
     time: new Date(1000 * seconds).toISOString(),
     cluster: fields.text(),
     program: fields.text(),
+    origin: fields.done
+      ? undefined
+      : {
+          clusterID: fields.text(),
+          backup: fields.text(),
+          time: new Date(1000 * fields.number(8)).toISOString(),
+        },
     async *values() {
       let [seen, ended] = [0, false];
       for (const section of sections.filter(({ kind }) => kind === VALUES)) {

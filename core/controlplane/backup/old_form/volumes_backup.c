@@ -10,21 +10,15 @@
 #include <stdlib.h>
 
 #include "controlplane/backup/default_backup.h"
-#include "controlplane/backup/volumes_int.h"
-#include "controlplane/store/backup/backup.h"
-#include "controlplane/store/format.h"
+#include "controlplane/backup/old_form/volumes.h"
 #include "kube/volume/storage.h"
-#include "kube/volume/volume_backup.h"
 #include "kube/volume/volume_encryption.h"
 #include "lib/base/map.h"
-#include "lib/base/mem.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/selector.h"
 #include "lib/codec/time.h"
-#include "lib/port/crypto.h"
-#include "lib/release/format_gate.h"
 
-enum { PASSWORD_BYTES = 24, DIRECTORY_ID_BYTES = 4, MAX_REMOVED = 1000, NAME_BYTES = 320 };
+enum { MAX_REMOVED = 1000 };
 
 struct pass {
     struct volume_pass *x;
@@ -32,63 +26,14 @@ struct pass {
     const char *name;
     const struct json *spec; /* of the volumes */
     struct selector selector;
-    struct str time;    /* of the newest file */
-    bool new_file;      /* no backups were requested for it yet */
-    bool inherited;     /* the status is that of the cluster that this one was restored from */
-    struct map before;  /* NAMESPACE/NAME -> entry; those of selected claims are taken out */
-    struct map due;     /* the name of a volume -> its entry in the stored status */
-    struct json *nodes; /* that were checked for a password, as keys */
+    struct str time;   /* of the newest file */
+    bool new_file;     /* no backups were requested for it yet */
+    bool inherited;    /* the status is that of the cluster that this one was restored from */
+    struct map before; /* NAMESPACE/NAME -> entry; those of selected claims are taken out */
+    struct map due;    /* the name of a volume -> its entry in the stored status */
     struct json **entries;
     size_t count;
 };
-
-static bool has_password(struct store *store, struct str node)
-{
-    static const char prefix[] = "/core/secrets/kube-system/" VOLUME_REPOSITORY_SECRET_PREFIX;
-    char key[sizeof prefix + NAME_BYTES];
-    memcpy(key, prefix, sizeof prefix);
-    return str_copy(key + sizeof prefix - 1, NAME_BYTES, node) && store_get(store, str_of(key));
-}
-
-bool volume_backups_are_ready(const struct volume_backups *v, const struct json *backup)
-{
-    const struct json *status = json_path(backup, "status.volumes");
-    const struct store_value *id = store_get(v->store, STR(BACKUP_CLUSTER_ID_KEY));
-    if (!json_path(backup, "spec.volumes"))
-        return true;
-    if (!id || !str_eq(store_value_bytes(id), json_path_str(status, "cluster")))
-        return false;
-    for (const struct json *c = json_first(json_get(status, "claims")); c; c = c->next)
-        if (json_get(c, "volumeName") && !has_password(v->store, json_path_str(c, "node")))
-            return false;
-    return true;
-}
-
-/* The directory is random too: clusters may share a target, and the names of their nodes. */
-static void ensure_password(struct pass *p, struct str node)
-{
-    struct arena *a = p->a;
-    uint8_t random[PASSWORD_BYTES + DIRECTORY_ID_BYTES];
-    char password[2 * PASSWORD_BYTES + 1], id[2 * DIRECTORY_ID_BYTES + 1];
-    if (json_get_str(p->nodes, node))
-        return;
-    json_set_key(a, p->nodes, node, json_new_bool(a, true));
-    if (has_password(p->x->v->store, node))
-        return;
-    crypto_random(random, sizeof random);
-    hex_encode(password, random, PASSWORD_BYTES);
-    hex_encode(id, random + PASSWORD_BYTES, DIRECTORY_ID_BYTES);
-    struct json *secret = json_new(a, JSON_OBJECT), *data = json_object_at(a, secret, "stringData");
-    json_set_cstr(a, secret, "apiVersion", "v1");
-    json_set_cstr(a, secret, "kind", "Secret");
-    json_set_bool(a, secret, "immutable", true);
-    json_set_cstr(a, json_object_at(a, secret, "metadata"), "name",
-                  arena_printf(a, VOLUME_REPOSITORY_SECRET_PREFIX STR_FMT, STR_ARG(node)));
-    json_set_cstr(a, data, "password", password);
-    json_set_cstr(a, data, "directory", arena_printf(a, STR_FMT "-%s", STR_ARG(node), id));
-    plan_create(p->x->plan, "/api/v1/namespaces/kube-system/secrets", secret, NULL,
-                PLAN_TOLERATE_EXISTS);
-}
 
 /* ---- entries ---- */
 
@@ -120,7 +65,7 @@ static void take_size(struct pass *p, struct json *entry, const struct json *res
 static void take_result(struct pass *p, struct json *entry, const struct json *result)
 {
     const struct str time = json_path_str(result, "request");
-    char text[VOLUME_MESSAGE_BYTES];
+    char text[VOLUME_JOB_MESSAGE_BYTES];
     str_shorten(text, sizeof text, json_path_str(result, "message"));
     const struct str message = str_of(text);
     if (time.n >= TIME_TEXT || !time_text_ms(time, 0) || str_cmp(time, p->time) > 0 ||
@@ -148,9 +93,6 @@ static void skip_held_claim(struct pass *p, struct json *entry, const struct jso
         o && volume_backup_has_phase(json_get(object_json(o, p->a), "status"), "Failed");
     set_idle(p, entry, "Skipped",
              failed ? VOLUME_BACKUP_RESTORE_FAILED_MESSAGE : VOLUME_BACKUP_HELD_MESSAGE);
-    if (format_allows(store_format(p->x->v->store), GATE_BACKUP_CLAIM_REASONS))
-        json_set_cstr(p->a, entry, "reason",
-                      failed ? VOLUME_BACKUP_RESTORE_FAILED : VOLUME_BACKUP_HELD);
 }
 
 /* False: nothing keeps the claim from a backup. */
@@ -161,7 +103,7 @@ static bool skip(struct pass *p, struct json *entry, const struct json *claim,
         set_idle(p, entry, "Skipped", "it is not a local volume");
     else if (storage_annotation(claim, VOLUME_RESTORE_HOLD).n)
         skip_held_claim(p, entry, claim);
-    else if (volume_check_is_open(p->x, volume))
+    else if (old_volume_check_is_open(p->x, volume))
         set_idle(p, entry, "Skipped",
                  "the cluster was restored, and its node has not found its data yet");
     else if (!storage_annotation(volume, STORAGE_LOCAL_MADE).n)
@@ -176,12 +118,12 @@ static void update_entry(struct pass *p, struct json *entry, const struct json *
     const struct json *volume = volume_pass_volume_of(p->x, claim);
     const struct str name = json_path_str(volume, "metadata.name");
     const bool same = !p->inherited && str_eq(name, json_path_str(entry, "volumeName"));
-    if (p->inherited && volume_backup_covers(entry))
-        volume_check_request(p->x, volume);
+    if (p->inherited && old_volume_backup_covers(entry))
+        old_volume_check_request(p->x, volume);
     json_remove(entry, "volumeName");
     if (skip(p, entry, claim, volume))
         return;
-    ensure_password(p, volume_pass_node_of(volume));
+    volume_pass_ensure_password(p->x, volume_pass_node_of(volume));
     json_set_str(p->a, entry, "volumeName", name);
     json_remove(entry, "encrypted");
     if (storage_is_encrypted(volume))
@@ -189,7 +131,7 @@ static void update_entry(struct pass *p, struct json *entry, const struct json *
     if (!same)
         set_idle(p, entry, "Waiting", "");
     if (json_get(entry, "dueTime"))
-        take_result(p, entry, volume_backup_result(p->a, volume, str_of(p->name)));
+        take_result(p, entry, volume_job_old_result(p->a, volume, p->name));
     if (p->new_file || !json_get(entry, "node") || json_get(entry, "dueTime")) /* also renamed */
         json_set_str(p->a, entry, "node", volume_pass_node_of(volume));
     if (p->new_file && !json_get(entry, "dueTime")) {
@@ -325,7 +267,7 @@ static int run(struct pass *p, struct json *backup)
     return 0;
 }
 
-int volume_backups_reconcile(struct volume_pass *x, const char *name)
+int old_volume_backups_reconcile(struct volume_pass *x, const char *name)
 {
     const struct object *o = cache_get(x->v->backups, "", name);
     struct json *backup = o ? object_json(o, x->a) : NULL;
@@ -333,8 +275,7 @@ int volume_backups_reconcile(struct volume_pass *x, const char *name)
                      .a = x->a,
                      .name = name,
                      .spec = json_path(backup, "spec.volumes"),
-                     .time = json_path_str(backup, "status.time"),
-                     .nodes = json_new(x->a, JSON_OBJECT)};
+                     .time = json_path_str(backup, "status.time")};
     if (!p.time.n) /* its files are lost */
         p.time = json_path_str(backup, "status.volumes.time");
     if (backup)

@@ -1,0 +1,120 @@
+/*
+ * The Verify jobs of a Backup. See volumes_int.h.
+ *
+ * A node's job moves on once each of its claims has been backed up again or has failed. It does not
+ * wait until none is due, which never happens if runs follow each other closely.
+ */
+#include <stdlib.h>
+
+#include "controlplane/backup/volumes_int.h"
+#include "lib/base/limits.h"
+
+enum { MAX_LISTED_REPOSITORIES = 200 };
+
+struct verify_jobs {
+    struct arena *a;
+    struct json **at;
+    size_t count;
+};
+
+static bool add_job(void *ctx, struct object *o)
+{
+    struct verify_jobs *jobs = ctx;
+    if (str_starts(str_of(o->name), STR("verify-")))
+        jobs->at[jobs->count++] = object_json(o, jobs->a);
+    return true;
+}
+
+static struct verify_jobs jobs_of(struct volume_pass *x, const char *backup)
+{
+    const size_t max = cache_index_count(x->v->jobs, VOLUME_BY_BACKUP, backup);
+    struct verify_jobs jobs = {x->a, arena_alloc(x->a, (max + 1) * sizeof(struct json *)), 0};
+    if (jobs.at)
+        cache_index_each(x->v->jobs, VOLUME_BY_BACKUP, backup, add_job, &jobs);
+    return jobs;
+}
+
+static bool is_own(const struct volume_pass *x, const struct json *job)
+{
+    return str_eq(json_path_str(job, "spec.cluster"), x->cluster);
+}
+
+static bool has_failed(const struct json *job)
+{
+    return volume_backup_has_phase(json_get(job, "status"), "Failed");
+}
+
+static void advance(struct volume_pass *x, const char *backup, struct str node,
+                    const struct volume_node_runs *runs)
+{
+    struct arena *a = x->a;
+    const char *name = volume_job_name(a, VOLUME_JOB_VERIFY, str_of(backup), node);
+    struct json *job = volume_pass_get(x, x->v->jobs, "", name);
+    const struct str run = json_path_str(job, "spec.time");
+    const bool exists = job != NULL, succeeded = volume_job_has_phase(job, "Succeeded");
+    if ((exists && (!is_own(x, job) || !(succeeded || has_failed(job)))) ||
+        str_cmp(runs->newest, run) <= 0 ||
+        (runs->has_pending && str_cmp(runs->oldest_served, run) <= 0) ||
+        volume_pass_is_old_node(x, node))
+        return;
+    if (!exists)
+        job = volume_job_new(a, VOLUME_JOB_VERIFY, name);
+    struct json *spec = json_get(job, "spec");
+    json_set_cstr(a, spec, "backupName", backup);
+    json_set_str(a, spec, "nodeName", node);
+    json_set_str(a, spec, "time", runs->newest);
+    /* A part with damage is read again until it is intact. */
+    if (succeeded && !json_path_bool(job, "status.damaged", false))
+        json_set_i64(a, spec, "verifyPart", (json_path_i64(spec, "verifyPart", 0) + 1) & INT32_MAX);
+    (exists ? volume_pass_update_job : volume_pass_create_job)(x, job);
+}
+
+void volume_verify_plan(struct volume_pass *x, const struct volume_view *view, const char *backup,
+                        const struct map *nodes)
+{
+    const struct verify_jobs jobs = jobs_of(x, backup);
+    struct map_iter it;
+    struct str node;
+    void *runs;
+    for (size_t i = 0; i < jobs.count; i++)
+        if (!is_own(x, jobs.at[i]) || !map_has(nodes, json_path_str(jobs.at[i], "spec.nodeName")))
+            volume_pass_delete_job(x, jobs.at[i]);
+    for (map_iter_init(nodes, &it); view && map_iter_next(nodes, &it, &node, &runs);)
+        advance(x, backup, node, runs);
+}
+
+static bool is_problem(const struct json *job)
+{
+    return has_failed(job) || json_path_bool(job, "status.damaged", false);
+}
+
+static int problems_first(const void *a, const void *b)
+{
+    const struct json *x = *(struct json *const *)a, *y = *(struct json *const *)b;
+    const int order = (int)is_problem(y) - (int)is_problem(x);
+    return order ? order
+                 : str_cmp(json_path_str(x, "spec.nodeName"), json_path_str(y, "spec.nodeName"));
+}
+
+void volume_verify_describe(struct volume_pass *x, const char *backup, struct json *status)
+{
+    struct arena *a = x->a;
+    const struct verify_jobs jobs = jobs_of(x, backup);
+    if (jobs.count)
+        qsort(jobs.at, jobs.count, sizeof(struct json *), problems_first);
+    for (size_t i = 0; i < jobs.count && i < MAX_LISTED_REPOSITORIES; i++) {
+        const struct json *job = jobs.at[i];
+        if (!is_own(x, job))
+            continue;
+        struct json *entry =
+            json_append(a, json_array_at(a, status, "repositories"), json_new(a, JSON_OBJECT));
+        const char *phase = volume_job_has_phase(job, "Succeeded") ? "Succeeded" : "Pending";
+        json_set_str(a, entry, "node", json_path_str(job, "spec.nodeName"));
+        json_set_cstr(a, entry, "phase", has_failed(job) ? "Failed" : phase);
+        volume_set_message(a, entry, json_path_str(job, "status.message"));
+        if (volume_job_last_run(job).n)
+            json_set_str(a, entry, "time", volume_job_last_run(job));
+        if (json_path_bool(job, "status.damaged", false))
+            json_set_bool(a, entry, "damaged", true);
+    }
+}

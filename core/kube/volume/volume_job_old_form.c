@@ -1,0 +1,47 @@
+/* See volume_job_old_form.h. */
+#include "kube/volume/volume_job_old_form.h"
+
+#include "lib/release/version.h"
+
+#define RUNTIME_PREFIX "keelson://"
+
+bool volume_job_old_form_is_needed(const struct json *node)
+{
+    static const struct release_version first = {.minor = 5, .prerelease = "0"};
+    const char *runtime = json_path_cstr(node, "status.nodeInfo.containerRuntimeVersion");
+    struct release_version version;
+    return str_starts(str_of(runtime), STR(RUNTIME_PREFIX)) &&
+           release_version_parse(str_of(runtime + strlen(RUNTIME_PREFIX)), &version, NULL) == 0 &&
+           release_version_compare(&version, &first) < 0;
+}
+
+static struct str annotation(const struct json *volume, struct str prefix, struct str name)
+{
+    for (const struct json *m = json_first(json_path(volume, "metadata.annotations")); m;
+         m = m->next)
+        if (m->key.n == prefix.n + name.n && str_starts(m->key, prefix) && str_ends(m->key, name))
+            return json_str(m);
+    return STR("");
+}
+
+struct str volume_job_old_request(const struct json *volume, const char *name)
+{
+    return annotation(volume, STR(VOLUME_JOB_OLD_REQUEST), str_of(name));
+}
+
+const struct json *volume_job_old_result(struct arena *a, const struct json *volume,
+                                         const char *name)
+{
+    const struct str text = annotation(volume, STR(VOLUME_JOB_OLD_RESULT), str_of(name));
+    struct json *result;
+    return text.n && json_parse(a, text, NULL, &result, NULL) == 0 ? result : NULL;
+}
+
+void volume_job_old_remove_results(struct json *annotations)
+{
+    for (const struct json *m = json_first(annotations), *next; m; m = next) {
+        next = m->next;
+        if (str_starts(m->key, STR(VOLUME_JOB_OLD_RESULT)))
+            json_remove_key(annotations, m->key);
+    }
+}
