@@ -47,12 +47,14 @@ static void ended(void *ctx, const struct runtime_result *r)
     loop_defer(c->node->loop, &c->report);
 }
 
-static const char *new_record(struct node *n, struct arena *a, const struct json *volume)
+static const char *new_record(struct node *n, struct arena *a, const struct json *volume,
+                              const char *request)
 {
     char now[TIME_TEXT];
     struct json *record = json_new(a, JSON_OBJECT);
     time_format(node_now_s(n) * 1000 * 1000, now);
     json_set_cstr(a, record, "deleted", now);
+    json_set_cstr(a, record, "request", request);
     json_set_cstr(a, record, REPLACED_CLAIM_MEMBER,
                   arena_printf(a, "%s/%s", json_path_cstr(volume, "spec.claimRef.namespace"),
                                json_path_cstr(volume, "spec.claimRef.name")));
@@ -76,7 +78,7 @@ static void begin(struct node *n, enum deleted_volume_action action, const struc
     field_put_cstr(&c->fields, REPLACED_VOLUME_REQUEST, request);
     field_put_cstr(&c->fields, REPLACED_VOLUME_PART, part);
     field_put_u64(&c->fields, REPLACED_VOLUME_SIZE, (uint64_t)storage_volume_size(volume));
-    field_put_cstr(&c->fields, REPLACED_VOLUME_RECORD, new_record(n, &a, volume));
+    field_put_cstr(&c->fields, REPLACED_VOLUME_RECORD, new_record(n, &a, volume, request));
     const struct str path = str_of(disks_volume_path(n, &a, volume));
     const struct deleted_request what = {
         .action = action, .done = ended, .ctx = c, .fields = buf_str(&c->fields)};
@@ -129,27 +131,43 @@ bool replaced_belongs_to(const struct deleted_volume *v, const char *path)
            str_starts(str_of(v->path + strlen(path)), STR(REPLACED_VOLUME_INFIX));
 }
 
-struct json *replaced_describe(struct node *n, struct arena *a, const struct json *volume)
+static const struct deleted_volume *find_undoable(struct node *n, struct arena *a,
+                                                  const struct json *volume)
 {
     const char *path = disks_volume_path(n, a, volume);
     const struct deleted_disk *disk = deleted_disk_of(n->deleted_volumes, str_of(path));
     struct deleted_volume *v;
-    if (!disk)
-        return NULL;
-    LIST_EACH (v, &disk->volumes, link) {
-        if (!v->undo_part || v->purge_reason || !replaced_belongs_to(v, path))
-            continue;
-        /* A full disk has left it without a record. */
-        const int64_t estimate_ms = node_now_s(n) * 1000 - (loop_now_ms(n->loop) - v->since_ms);
-        char time[TIME_TEXT];
-        struct json *description = json_new(a, JSON_OBJECT);
-        time_format((v->deleted_ms ? v->deleted_ms : estimate_ms) * 1000, time);
-        json_set_cstr(a, description, "time", time);
-        if (v->undo_part[0])
-            json_set_cstr(a, description, "path", v->undo_part);
-        return description;
-    }
+    if (disk)
+        LIST_EACH (v, &disk->volumes, link)
+            if (v->undo_part && !v->purge_reason && replaced_belongs_to(v, path))
+                return v;
     return NULL;
+}
+
+struct json *replaced_describe(struct node *n, struct arena *a, const struct json *volume)
+{
+    const struct deleted_volume *v = find_undoable(n, a, volume);
+    char time[TIME_TEXT];
+    if (!v)
+        return NULL;
+    /* For when a full disk has left it without a record. */
+    const int64_t estimate_ms = node_now_s(n) * 1000 - (loop_now_ms(n->loop) - v->since_ms);
+    struct json *description = json_new(a, JSON_OBJECT);
+    time_format((v->deleted_ms ? v->deleted_ms : estimate_ms) * 1000, time);
+    json_set_cstr(a, description, "time", time);
+    if (v->undo_part[0])
+        json_set_cstr(a, description, "path", v->undo_part);
+    return description;
+}
+
+bool replaced_is_kept_by(struct node *n, const struct json *volume, const char *request)
+{
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const struct deleted_volume *v = find_undoable(n, &a, volume);
+    struct json *record;
+    return v && request[0] && json_parse(&a, str_of(v->record), NULL, &record, NULL) == 0 &&
+           str_is(json_path_str(record, "request"), request);
 }
 
 bool replaced_would_keep(struct node *n, const struct json *volume)
@@ -161,14 +179,14 @@ bool replaced_would_keep(struct node *n, const struct json *volume)
                                    storage_volume_size(volume));
 }
 
-void replaced_make_room(struct node *n, const struct json *volume)
+void replaced_make_room(struct node *n, const struct json *volume, const char *request)
 {
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_REQUEST_ARENA);
     const char *path = disks_volume_path(n, &a, volume);
     struct deleted_disk *disk = deleted_disk_of(n->deleted_volumes, str_of(path));
     struct deleted_volume *v;
-    if (!disk)
+    if (!disk || replaced_is_kept_by(n, volume, request))
         return;
     LIST_EACH (v, &disk->volumes, link)
         if (replaced_belongs_to(v, path)) {

@@ -33,7 +33,9 @@ void replaced_cancel(struct node *n, void *ctx); /* no `done` with it runs; the 
 struct json *replaced_describe(struct node *n, struct arena *a, const struct json *volume);
 /* Whether the disk is expected to have the space to keep the volume's present data as well. */
 bool replaced_would_keep(struct node *n, const struct json *volume);
-/* After a restore has lacked space: purges the oldest that the volume's restores have replaced. */
-void replaced_make_room(struct node *n, const struct json *volume);
+/* Whether that request was the last to complete, and what it has replaced is still kept. */
+bool replaced_is_kept_by(struct node *n, const struct json *volume, const char *request);
+/* After a restore has lacked space: purges the oldest that the volume's earlier ones have kept. */
+void replaced_make_room(struct node *n, const struct json *volume, const char *request);
 
 #endif

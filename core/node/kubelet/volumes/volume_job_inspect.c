@@ -4,6 +4,7 @@
 #include "kube/volume/restore_point.h"
 #include "kube/volume/storage.h"
 #include "node/kubelet/context.h"
+#include "node/kubelet/volumes/disks.h"
 #include "node/kubelet/volumes/replaced.h"
 #include "node/kubelet/volumes/volume_jobs_int.h"
 #include "node/kubelet/volumes/volume_keys.h"
@@ -35,7 +36,7 @@ void volume_job_check(struct volume_job *j)
                                      .kind = RUNTIME_VOLUME_PATH,
                                      .fs_group = -1,
                                      .size_limit_bytes = storage_volume_size(volume),
-                                     .path = json_path_cstr(volume, "spec.local.path")};
+                                     .path = disks_volume_path(j->node, &j->arena, volume)};
     rt->ops->volume_set(rt->self, &v, opened, j);
 }
 

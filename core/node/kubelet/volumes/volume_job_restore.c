@@ -18,7 +18,7 @@ static bool uses(const struct pod *p, struct arena *a, const struct json *volume
     for (size_t i = 0; i < p->volumes->count; i++) {
         const struct volume *v = &p->volumes->at[i];
         if (v->state != VOLUME_PENDING &&
-            str_eq(str_of(v->path), json_path_str(volume, "spec.local.path")))
+            str_is(str_of(v->path), disks_volume_path(p->node, a, volume)))
             return true;
     }
     if (!pod_any_running(p) ||
@@ -82,10 +82,22 @@ static void discarded(void *ctx, int rc, const char *message)
     volume_job_fail(j, -j->failure.code, j->failure.text);
 }
 
+static void commit(struct volume_job *j)
+{
+    if (json_path_bool(j->point, "incomplete", false) && !json_get(j->results[0], "message"))
+        add_warning(j, "some files were unreadable during that backup, and are missing: an "
+                       "earlier backup may have them");
+    j->replacing = true;
+    replaced_commit(j->node, j->volume, json_path_cstr(j->arguments, "part"),
+                    text_of(j, "spec.restoreUID"), replaced, j);
+}
+
 static void staged(void *ctx, const struct operation_result *r)
 {
     struct volume_job *j = ctx;
     const char *part = json_path_cstr(j->arguments, "part");
+    if (r->rc == -E_NO_SPACE && !j->canceled)
+        replaced_make_room(j->node, j->volume, text_of(j, "spec.restoreUID"));
     if (r->rc == -E_BUSY) {
         volume_job_fail(j, r->rc, r->message);
     } else if (r->rc < 0 || j->canceled) {
@@ -94,11 +106,7 @@ static void staged(void *ctx, const struct operation_result *r)
         replaced_discard(j->node, j->volume, part, discarded, j);
     } else {
         add_warning(j, json_path_cstr(r->body, "warning"));
-        if (json_path_bool(j->point, "incomplete", false) && !json_get(j->results[0], "message"))
-            add_warning(j, "some files were unreadable during that backup, and are missing: an "
-                           "earlier backup may have them");
-        j->replacing = true;
-        replaced_commit(j->node, j->volume, part, text_of(j, "spec.restoreUID"), replaced, j);
+        commit(j);
     }
 }
 
@@ -128,8 +136,13 @@ static void stage(struct volume_job *j)
         volume_job_fail(j, -E_NOT_FOUND, j->point ? "its repository is unknown" : j->failure.text);
         return;
     }
+    /* Its result was lost. The disk may have no room for the files a second time. */
+    if (replaced_is_kept_by(j->node, j->volume, text_of(j, "spec.restoreUID"))) {
+        commit(j);
+        return;
+    }
     json_set_str(a, j->arguments, "snapshot", json_path_str(j->point, "snapshot"));
-    json_set_str(a, j->arguments, "path", json_path_str(j->volume, "spec.local.path"));
+    json_set_cstr(a, j->arguments, "path", disks_volume_path(j->node, a, j->volume));
     json_set_i64(a, j->arguments, "sizeBytes", storage_volume_size(j->volume));
     json_set_bool(a, j->arguments, "make", !storage_annotation(j->volume, STORAGE_LOCAL_MADE).n);
     json_set_i64(a, j->arguments, "encryption", volume_keys_encryption(j->node, j->volume));
