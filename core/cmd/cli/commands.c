@@ -258,14 +258,25 @@ const struct cli_command cli_commands[] = {
      "  --contents                all that is in a directory, but not the directory\n"
      "  --namespace NAME          of the claim (default: the context's); also -n\n"
      "  --yes                     do not ask for confirmation; also -y"},
-    {"volume", "restore", volume_restore_main, "CLAIM | --all --from BACKUP [FLAG...]",
+    {"volume", "points", volume_points_main, "CLAIM [FLAG...]",
+     "Lists the backups to which a claim can be restored, also if it is deleted.\n"
+     "  --from BACKUP             only this Backup object (default: all that have volumes)\n"
+     "  --source-node NAME        read this node's repository (default: those that had the claim)\n"
+     "  --node NAME               the node that reads it (default: the claim's, or its last one)\n"
+     "  --namespace NAME          of the claim (default: the context's); also -n"},
+    {"volume", "restore", volume_restore_main, "CLAIM | --all --from BACKUP | --undo [FLAG...]",
      "Replaces the files of a local volume with those of a volume backup, once no pod uses it.\n"
+     "It first shows what replaces what.\n"
      "  --from BACKUP             the Backup object that has the data\n"
+     "  --snapshot ID             exactly this backup, as keelson volume points lists it\n"
      "  --time TIME               the newest backup that is not later (default: the newest)\n"
      "  --path PATH               only this directory or file, relative to the volume's root\n"
      "  --source [NS/]CLAIM       the claim that was backed up, if it is another one\n"
-     "  --source-node NAME        the node that backed it up (default: as in the Backup's status)\n"
-     "  --all                     all of the Backup's claims that exist, or those of --namespace\n"
+     "  --source-node NAME        the node that backed it up (default: any that had the claim)\n"
+     "  --all                     all claims that the Backup selects, or those of --namespace\n"
+     "  --undo                    bring back what the last restore has replaced, within a day;\n"
+     "                            with --all, for the claims of the last --all\n"
+     "  --dry-run                 only show what would be replaced\n"
      "  --node NAME               where a claim without a volume gets one (default: the only node)\n"
      "  --size QUANTITY           create the claim with this size if it does not exist\n"
      "  --storage-class NAME      of that claim (default: the cluster's default)\n"

@@ -1,55 +1,58 @@
-/* `keelson volume restore`: creates VolumeRestores, and waits for them. */
+/* `keelson volume restore`: creates VolumeRestores, and waits for them. See volume_restore_int.h.
+ */
 #include "kube/object_restore/volume_restore.h"
 #include "cmd/cli/commands.h"
-#include "cmd/cli/repair.h"
+#include "cmd/cli/volume_restore_int.h"
 #include "kube/volume/volume_backup.h"
+#include "lib/base/limits.h"
 #include "lib/codec/time.h"
 
-struct restore {
-    const char *words[1]; /* the claim */
-    const char *backup, *time, *path, *source, *source_node;
-    struct volume_claim_options claim;
-    bool all, yes;
-    struct json *spec;
-};
-
-struct target {
-    const char *ns, *name;
-    bool has_volume; /* from before the command */
-    bool resumed;    /* so is its unfinished VolumeRestore, which the command must not delete */
-    bool told;       /* how to cancel it */
-};
-
+/* An older server would drop spec.snapshot, and restore the newest backup. */
 static int send_request(void *ctx, const char *method, const char *path, const struct json *body,
                         struct json **ret_object, struct err *err)
 {
-    const struct session_request r = {.method = method, .path = path, .object = body};
+    const struct session_request r = {
+        .method = method,
+        .path = body ? session_path(ctx, path, "", "?fieldValidation=Strict") : path,
+        .object = body};
     return session_request(ctx, &r, ret_object, err);
 }
 
-static int delete_restore(struct session *s, const char *ns, const char *name, struct err *err)
+static int delete_restore(struct session *s, const struct target *t, struct err *err)
 {
-    return send_request(s, "DELETE", volume_restore_path(s->arena, ns, name), NULL, NULL, err);
+    return send_request(s, "DELETE", volume_restore_path(s->arena, t->ns, t->name), NULL, NULL,
+                        err);
 }
 
-static int get_restore(struct session *s, const char *ns, const char *claim,
-                       struct json **ret_restore, struct err *err)
+/* It names the point that was shown, so no later backup takes its place. */
+static int create_restore(struct session *s, const struct restore *r, const struct target *t,
+                          struct err *err)
 {
-    return session_get(s, volume_restore_path(s->arena, ns, claim), ret_restore, err);
-}
-
-static int create_restore(struct session *s, const char *ns, const char *claim,
-                          const struct json *spec, struct err *err)
-{
-    const struct volume_restore_api api = {s->arena, send_request, s};
-    return volume_restore_create(&api, ns, claim, spec, err);
+    struct arena *a = s->arena;
+    const struct volume_restore_api api = {a, send_request, s};
+    const struct json *point = json_path(t->query.job, "status.point");
+    struct json *spec = json_clone(a, r->spec), *annotations = json_new(a, JSON_OBJECT);
+    CLEANUP_BUF struct buf requested = {0};
+    buf_init(&requested, LIMIT_BODY_BYTES);
+    json_write(&requested, r->spec);
+    if (requested.failed)
+        return err_set(err, E_NOMEM, "out of memory");
+    if (point) {
+        json_remove(spec, "time");
+        json_set_str(a, spec, "snapshot", json_path_str(point, "snapshot"));
+        json_set_path(a, spec, "source.node", json_new_str(a, json_path_str(point, "node")));
+    }
+    json_set_str(a, annotations, RESTORE_REQUESTED_SPEC, buf_str(&requested));
+    if (r->set)
+        json_set_cstr(a, annotations, RESTORE_SET, r->set);
+    return volume_restore_create(&api, t->ns, t->name, spec, annotations, err);
 }
 
 static int check_restored(struct session *s, void *ctx, struct err *err)
 {
     struct target *t = ctx;
     struct json *restore;
-    const int rc = get_restore(s, t->ns, t->name, &restore, err);
+    const int rc = session_get(s, volume_restore_path(s->arena, t->ns, t->name), &restore, err);
     if (rc < 0)
         return rc;
     const struct json *status = json_get(restore, "status");
@@ -68,8 +71,11 @@ static int check_restored(struct session *s, void *ctx, struct err *err)
         return 0;
     }
     progress_clear(&s->progress);
-    terminal_line(stdout, "Restored %s/%s as of %s.", t->ns, t->name,
-                  json_path_cstr(status, "time"));
+    if (json_path_bool(restore, "spec.undo", false))
+        terminal_line(stdout, "Undid the last restore of %s/%s.", t->ns, t->name);
+    else
+        terminal_line(stdout, "Restored %s/%s as of %s.", t->ns, t->name,
+                      json_path_cstr(status, "time"));
     if (message[0])
         terminal_line(stderr, "Warning: %s.", message);
     return 1;
@@ -81,113 +87,121 @@ static int await(struct session *s, struct target *t, struct err *err)
     const int rc = session_wait(s, 0, check_restored, t, err);
     struct err why = {0};
     if (rc == -E_GONE &&
-        (!t->has_volume || t->resumed || delete_restore(s, t->ns, t->name, &why) < 0))
+        (!t->has_volume || t->state == TARGET_RESUMED || delete_restore(s, t, &why) < 0))
         terminal_line(stderr,
                       "The restore is retried, and no new pod gets the claim, until you run: "
                       "kubectl delete volumerestore %s --namespace %s",
                       t->name, t->ns);
+    if (rc < 0)
+        t->state = TARGET_FAILED;
     return rc;
 }
 
-static int find_claim(struct session *s, struct target *t, struct err *err)
+static size_t count_in(const struct restore *r, enum target_state state)
 {
-    struct json *claim = NULL, *restore = NULL;
-    int rc = get_restore(s, t->ns, t->name, &restore, err);
-    if (rc < 0 && rc != -E_NOT_FOUND)
-        return rc;
-    t->resumed = rc == 0 && !volume_backup_has_phase(json_get(restore, "status"), "Succeeded");
-    const char *claims = session_path(s, "/api/v1/namespaces/", t->ns, "/persistentvolumeclaims/");
-    rc = session_get(s, session_path(s, claims, t->name, ""), &claim, err);
-    t->has_volume = json_path_str(claim, "spec.volumeName").n > 0;
-    return rc;
+    size_t count = 0;
+    for (const struct target *t = r->targets; t; t = t->next)
+        count += t->state == state;
+    return count;
 }
 
-/* The source's entry in the Backup's status, or NULL. A repository can have more than it lists. */
-static const struct json *find_entry(const struct restore *r, const struct target *t,
-                                     const struct json *backup)
+static bool is_new(const struct target *t)
 {
-    const char *ns = json_path_cstr(r->spec, "source.namespace");
-    const char *name = json_path_cstr(r->spec, "source.name");
-    const struct json *c = json_first(json_path(backup, "status.volumes.claims"));
-    while (c && !(str_is(json_path_str(c, "namespace"), ns[0] ? ns : t->ns) &&
-                  str_is(json_path_str(c, "name"), name[0] ? name : t->name)))
-        c = c->next;
-    return c;
+    return t->state == TARGET_RESOLVED || t->state == TARGET_UNKNOWN;
+}
+
+/* The summary is printed also with --yes and --dry-run, which ask nothing. */
+static int confirm(const struct restore *r, const char *summary, struct err *err)
+{
+    if (!summary)
+        return err_set(err, E_NOMEM, "out of memory");
+    if (!r->yes && !r->dry_run)
+        return terminal_confirm(false, NULL, err, "%s", summary);
+    terminal_line(r->dry_run ? stdout : stderr, "%s", summary);
+    return 0;
+}
+
+static int finish_dry_run(const struct restore *r, struct err *err)
+{
+    if (count_in(r, TARGET_UNKNOWN))
+        return err_set(err, E_UNSUPPORTED, "cannot show what would be restored");
+    terminal_line(stdout, "Nothing was changed (dry run).");
+    return 0;
+}
+
+static const char *replaced_part(const struct restore *r, const struct target *t)
+{
+    const struct json *part = r->undo ? json_path(t->query.job, "status.replaced") : r->spec;
+    if (r->undo && !part)
+        return "the restored files";
+    return json_path_str(part, "path").n ? json_path_cstr(part, "path") : "all files";
 }
 
 /* The VolumeRestore comes first, so that no pod gets a new claim while it is empty. */
-static int restore_one(struct session *s, struct restore *r, const struct json *backup,
-                       struct err *err)
+static int restore_one(struct session *s, struct restore *r, struct err *err)
 {
-    const char *usual = s->config.ns[0] ? s->config.ns : "default";
-    struct target t = {.ns = r->claim.ns ? r->claim.ns : usual, .name = r->words[0]};
+    struct target *t = r->targets;
     struct err ignored = {0};
-    int rc = find_claim(s, &t, err);
-    if (rc == -E_NOT_FOUND && !r->claim.size)
-        return err_set(
-            err, E_NOT_FOUND,
-            "the namespace %s has no claim %s: check --namespace, or give --size to create it",
-            t.ns, t.name);
-    if (rc < 0 && rc != -E_NOT_FOUND)
+    int rc = 0;
+    if (t->state == TARGET_FAILED)
+        return err_set(err, E_GONE, "%s/%s: %s", t->ns, t->name, t->why);
+    restore_show(s, r, r->dry_run ? stdout : stderr);
+    if (t->has_volume)
+        rc = confirm(r,
+                     arena_printf(s->arena, "This replaces %s of %s/%s.", replaced_part(r, t),
+                                  t->ns, t->name),
+                     err);
+    if (rc < 0 || r->dry_run)
+        return rc < 0 ? rc : finish_dry_run(r, err);
+    if (is_new(t) && (rc = create_restore(s, r, t, err)) < 0)
         return rc;
-    const struct json *entry = find_entry(r, &t, backup);
-    r->claim.encrypted = json_path_bool(entry, "encrypted", false);
-    if (!json_get(entry, "time"))
-        terminal_line(
-            stderr,
-            "Warning: the Backup %s lists no backup of that claim, so the restore may fail.",
-            r->backup);
-    rc = t.has_volume ? terminal_confirm(r->yes, NULL, err, "This replaces %s of %s/%s.",
-                                         r->path ? r->path : "all files", t.ns, t.name)
-                      : 0;
-    if (rc < 0 || (rc = create_restore(s, t.ns, t.name, r->spec, err)) < 0)
-        return rc;
-    if ((rc = volume_provision(s, t.name, &r->claim, err)) < 0) {
-        if (!t.resumed)
-            (void)!delete_restore(s, t.ns, t.name, &ignored);
+    r->claim.encrypted = json_path_bool(restore_entry(s->arena, r, t), "encrypted", false);
+    if ((rc = volume_provision(s, t->name, &r->claim, err)) < 0) {
+        if (is_new(t))
+            (void)!delete_restore(s, t, &ignored);
         return rc;
     }
-    return await(s, &t, err);
+    if ((rc = await(s, t, err)) == 0)
+        restore_show_undo(s, r);
+    return rc;
 }
 
-static int find_targets(struct session *s, const struct restore *r, const struct json *claims,
-                        struct target *targets, size_t *ret_count, struct err *err)
+static int run_all(struct session *s, const struct restore *r, struct err *err)
 {
-    size_t count = 0;
-    for (const struct json *c = json_first(claims); c; c = c->next) {
-        struct target t = {.ns = json_path_cstr(c, "namespace"), .name = json_path_cstr(c, "name")};
-        if (!json_get(c, "node") || (r->claim.ns && !cstr_eq(t.ns, r->claim.ns)))
-            continue;
-        const int rc = find_claim(s, &t, err);
-        if (rc < 0 && rc != -E_NOT_FOUND)
-            return rc;
-        if (rc == 0)
-            targets[count++] = t;
-    }
-    *ret_count = count;
-    return count ? 0 : err_set(err, E_NOT_FOUND, "none of that Backup's claims exists");
-}
-
-static int restore_all(struct session *s, const struct restore *r, const struct json *backup,
-                       struct err *err)
-{
-    const struct json *claims = json_path(backup, "status.volumes.claims");
-    struct target *targets = arena_alloc(s->arena, (json_count(claims) + 1) * sizeof *targets);
-    size_t count = 0, failed = 0;
-    int rc = targets ? find_targets(s, r, claims, targets, &count, err)
-                     : err_set(err, E_NOMEM, "out of memory");
-    if (rc == 0)
-        rc = terminal_confirm(r->yes, NULL, err, "This replaces all files of %zu claims.", count);
-    for (size_t i = 0; i < count && rc == 0; i++)
-        rc = create_restore(s, targets[i].ns, targets[i].name, r->spec, err);
-    for (size_t i = 0; i < count && rc == 0; i++) {
+    int rc = 0;
+    for (const struct target *t = r->targets; t && rc == 0; t = t->next)
+        if (is_new(t))
+            rc = create_restore(s, r, t, err);
+    if (rc < 0)
+        return rc;
+    for (struct target *t = r->targets; t; t = t->next) {
         struct err why = {0};
-        if (await(s, &targets[i], &why) < 0) {
+        if (t->state != TARGET_FAILED && t->state != TARGET_NO_BACKUP && await(s, t, &why) < 0)
             terminal_line(stderr, "%s", why.text);
-            failed++;
-        }
     }
-    return failed ? err_set(err, E_IO, "%zu of %zu claims were not restored", failed, count) : rc;
+    restore_show_undo(s, r);
+    return 0;
+}
+
+static int restore_all(struct session *s, const struct restore *r, struct err *err)
+{
+    const size_t count = r->count - count_in(r, TARGET_NO_BACKUP);
+    const size_t due = count - count_in(r, TARGET_FAILED) - count_in(r, TARGET_DONE);
+    int rc = 0;
+    restore_show(s, r, r->dry_run ? stdout : stderr);
+    if (!count)
+        return err_set(err, E_NOT_FOUND, "none of that Backup's claims has a backup");
+    if (due)
+        rc = confirm(r,
+                     arena_printf(s->arena, "This replaces %s of %zu claims.",
+                                  r->undo ? "the restored files" : "all files", due),
+                     err);
+    if (rc == 0)
+        rc = r->dry_run ? finish_dry_run(r, err) : run_all(s, r, err);
+    if (rc < 0 || !count_in(r, TARGET_FAILED))
+        return rc;
+    return err_set(err, E_IO, "%zu of %zu claims %s restored", count_in(r, TARGET_FAILED), count,
+                   r->dry_run ? "would not be" : "were not");
 }
 
 static int describe(struct arena *a, struct restore *r, struct err *err)
@@ -196,12 +210,17 @@ static int describe(struct arena *a, struct restore *r, struct err *err)
     char time[TIME_TEXT];
     int64_t time_us;
     r->spec = json_new(a, JSON_OBJECT);
-    json_set_cstr(a, r->spec, "backupName", r->backup);
+    if (r->undo)
+        json_set_bool(a, r->spec, "undo", true);
+    else
+        json_set_cstr(a, r->spec, "backupName", r->backup_name);
     struct str path = str_of(r->path ? r->path : "");
     while (path.n > 1 && str_ends(path, STR("/")))
         path.n--;
     if (r->path)
         json_set_str(a, r->spec, "path", path);
+    if (r->snapshot)
+        json_set_cstr(a, r->spec, "snapshot", r->snapshot);
     if (slash)
         json_set_path(a, r->spec, "source.namespace",
                       json_new_str(a, str_make(r->source, (size_t)(slash - r->source))));
@@ -218,11 +237,34 @@ static int describe(struct arena *a, struct restore *r, struct err *err)
     return 0;
 }
 
+/* Nonzero after a message. */
+static int check_flags(const struct restore *r)
+{
+    const bool creates = r->claim.node || r->claim.size || r->claim.class_name;
+    const bool selects = r->backup_name || r->time || r->snapshot || r->source || r->source_node;
+    if (r->undo && (selects || creates || r->path || !r->words[0] == !r->all))
+        return args_error("--undo takes either a CLAIM or --all, and no flag that selects a "
+                          "backup or creates a claim");
+    if (!r->undo && (!r->backup_name || !r->words[0] == !r->all))
+        return args_error("volume restore requires --from BACKUP, and either a CLAIM or --all");
+    if (r->all && (r->path || r->source || creates))
+        return args_error("--all restores whole volumes into their existing claims");
+    if (r->path && !r->path[0])
+        return args_error("--path is empty: omit it to restore the whole volume");
+    if (r->snapshot && (r->all || r->time))
+        return args_error("--snapshot names one claim's backup, so it excludes --all and --time");
+    if (r->snapshot && strlen(r->snapshot) < POINT_SHORT_ID_DIGITS)
+        return args_error("--snapshot requires at least %d digits, as keelson volume points prints",
+                          POINT_SHORT_ID_DIGITS);
+    return 0;
+}
+
 int volume_restore_main(int argc, char **argv)
 {
     struct restore r = {0};
-    const struct args_option options[] = {{"--from", &r.backup},
+    const struct args_option options[] = {{"--from", &r.backup_name},
                                           {"--time", &r.time},
+                                          {"--snapshot", &r.snapshot},
                                           {"--path", &r.path},
                                           {"--source", &r.source},
                                           {"--source-node", &r.source_node},
@@ -233,23 +275,19 @@ int volume_restore_main(int argc, char **argv)
                                           {"--storage-class", &r.claim.class_name},
                                           {0}};
     const struct args_switch switches[] = {
-        {"--all", &r.all}, {"--yes", &r.yes}, {"-y", &r.yes}, {0}};
+        {"--all", &r.all}, {"--undo", &r.undo}, {"--dry-run", &r.dry_run},
+        {"--yes", &r.yes}, {"-y", &r.yes},      {0}};
     struct args args = {
         .options = options, .switches = switches, .ret_words = r.words, .max_words = 1};
     struct session s;
-    struct json *backup = NULL;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args))
+    if (!session_parse(&s, argc, argv, &args) || check_flags(&r))
         return 2;
-    if (!r.backup || !r.words[0] == !r.all)
-        return args_error("volume restore requires --from BACKUP, and either a CLAIM or --all");
-    if (r.all && (r.path || r.source || r.claim.node || r.claim.size || r.claim.class_name))
-        return args_error("--all restores whole volumes into their existing claims");
     int rc = session_open(&s, &err);
     if (rc == 0 && (rc = describe(s.arena, &r, &err)) == 0)
-        rc =
-            session_get(&s, session_path(&s, MACHINE_API "/backups/", r.backup, ""), &backup, &err);
-    if (rc == 0)
-        rc = r.all ? restore_all(&s, &r, backup, &err) : restore_one(&s, &r, backup, &err);
+        rc = restore_find_targets(&s, &r, &err);
+    if (rc == 0 && (rc = restore_resolve(&s, &r, &err)) == 0)
+        rc = r.all ? restore_all(&s, &r, &err) : restore_one(&s, &r, &err);
+    map_done(&r.entries, NULL);
     return session_finish(&s, rc, &err);
 }

@@ -290,7 +290,7 @@ static int restore_data(struct restore_step *t, const char *node, struct err *er
         return rc;
     const struct volume_restore_api api = {a, send_for_step, t};
     return volume_restore_create(&api, r->plan->request.ns, t->entry->name,
-                                 volume_restore_spec(t, node), err);
+                                 volume_restore_spec(t, node), NULL, err);
 }
 
 /* Whether an earlier run with the same backup has called restore_data(). */

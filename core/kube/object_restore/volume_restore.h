@@ -20,8 +20,11 @@ const char *restore_path(struct arena *a, const char *prefix, const char *name, 
 const char *volume_restore_path(struct arena *a, const char *ns, const char *claim);
 
 /* Replaces one that has succeeded, and keeps an unfinished one with the same spec. -E_EXISTS:
- * another is unfinished. The claim need not exist yet. */
+ * another is unfinished. The claim need not exist yet. annotations may be NULL. */
 int volume_restore_create(const struct volume_restore_api *api, const char *ns, const char *claim,
-                          const struct json *spec, struct err *err) MUST_CHECK;
+                          const struct json *spec, const struct json *annotations,
+                          struct err *err) MUST_CHECK;
+/* Sets and returns that -E_EXISTS. */
+int volume_restore_conflict(const char *ns, const char *claim, struct err *err) MUST_CHECK;
 
 #endif

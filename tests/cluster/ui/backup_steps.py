@@ -5,10 +5,11 @@ import random
 from pathlib import Path
 
 import s3
+from model_steps import evaluate, thing
 from page import Page
 from pods import same
 from shop import MACHINE, Shop
-from waiting import retry
+from waiting import retry, until
 
 PASSPHRASE = "correct hörse battery"
 BACKUPS = "backups.machine.keelson.dev"
@@ -172,6 +173,41 @@ def who_may_list_backups_cannot_download_schedule_or_restore(shop: Shop, page: P
     shop.log_in()
 
 
+def states_of_backups_and_restores_agree_with_health(_: Shop, page: Page) -> None:
+    one: dict[str, object] = {"counts": {"succeeded": 1}}
+    for volumes, label, severity in ((one, "Ready", "ok"), ({"counts": {}}, "No claim selected", "warning"),
+                                     ({"claims": [{"phase": "Removed"}]}, "No claim selected", "warning"),
+                                     ({"counts": {"failed": 1}, "claims": []}, "Volume failed", "error"),
+                                     ({**one, "repositories": [{"phase": "Succeeded", "damaged": True}]}, "Repository damaged", "error"),
+                                     ({**one, "repositories": [{"phase": "Failed"}]}, "Verification failed", "error")):
+        same(evaluate(page, "model.backupState", thing("Backup", spec={"volumes": {"namespaces": ["a"]}}, phase="Ready", volumes=volumes)), {"label": label, "severity": severity})
+    for phase, reason, severity in ("Succeeded", None, "ok"), ("Pending", None, "neutral"), ("Failed", None, "error"), ("Succeeded", "OlderBackup", "error"):
+        same(evaluate(page, "model.restoreState", thing("VolumeRestore", phase=phase, reason=reason))["severity"], severity)
+    shortened = thing("Backup", spec={"volumes": {"selector": {"matchExpressions": [{"key": "a", "operator": "NotIn", "values": ["no"]}]}}}, volumes={"truncated": True})
+    for value, offered in ("yes", 1), ("no", 0):
+        same(len(evaluate(page, "model.savedEntries", [shortened], thing("PersistentVolumeClaim", {"labels": {"a": value}}))), offered)
+
+
+def the_restore_of_a_volume_names_the_point_that_was_shown(shop: Shop, page: Page) -> None:
+    Path(shop.dir, "target").mkdir()
+    shop.create(MACHINE, "Backup", "volumes", spec={"plain": True, "volumes": {"path": f"{shop.dir}/target"}})
+    try:
+        until(lambda: shop.get(BACKUPS + "/volumes").get("status", {}).get("volumes", {}).get("counts", {}).get("succeeded"))
+        page.go("object/-/PersistentVolumeClaim/shop/data-db-0")
+        page.click("Restore")
+        page.shows("this cluster", "replaces all files of the volume", "can be undone", at="dialog")
+        snapshot = page.field("Point", "select").get_property("value")
+        page.fill("Type the claim's name to confirm", "data-db-0")
+        page.confirm("Restore")
+        same(shop.get("volumerestore/data-db-0")["spec"], {"backupName": "volumes", "snapshot": snapshot, "source": {"node": "node2"}})
+        page.click("Cancel the restore")
+        page.confirm("Cancel the restore")
+        page.loses("Volume restores")
+    finally:
+        shop.api().delete(BACKUPS, "volumes")
+
+
+QUICK_STEPS = [states_of_backups_and_restores_agree_with_health, the_restore_of_a_volume_names_the_point_that_was_shown]
 STEPS = [a_download_in_clear_text_needs_consent, a_stored_backup_is_restored_and_that_is_undone,
          an_encrypted_file_is_restored_and_bad_ones_are_refused, a_backup_is_scheduled, who_may_list_backups_cannot_download_schedule_or_restore,
          a_backup_is_uploaded_to_a_bucket]

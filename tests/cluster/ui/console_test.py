@@ -11,6 +11,7 @@ from typing import Callable
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[2] / name) for name in ("lib", "docs")]
 import access_steps
+import backup_steps
 import daily_steps
 import editor_steps
 import hosts
@@ -33,7 +34,7 @@ def all_commands_of_the_guide_have_run(shop: Shop, _: Page) -> None:
 STEPS: list[Callable[[Shop, Page], None]] = [
     *access_steps.STEPS, all_commands_of_the_guide_have_run,
     *editor_steps.STEPS, *workload_steps.STEPS, *model_steps.STEPS, *view_steps.STEPS, *daily_steps.STEPS,
-    *notifier_steps.STEPS, *node_steps.STEPS]
+    *backup_steps.QUICK_STEPS, *notifier_steps.STEPS, *node_steps.STEPS]
 
 
 def start(shop: Shop) -> None:

@@ -23,7 +23,7 @@ MINUTE = 1 / (24 * 60)
 @functools.cache
 def bundle() -> str:
     modules = npm.install(npm.locked()) / "node_modules"
-    entry = "".join(f'export * from "./{name}";' for name in ("certificate", "document", "format", "problems", "remedies", "state"))
+    entry = "".join(f'export * from "./{name}";' for name in ("backups", "certificate", "document", "format", "problems", "remedies", "state"))
     return subprocess.check_output([modules / f"@esbuild/linux-{npm.CPU}/bin/esbuild", "--bundle", "--global-name=model"], input=entry,
                                    cwd=pages.TOP / "core/ui/src/model", env={"NODE_PATH": str(modules)}, text=True)
 
@@ -103,6 +103,7 @@ def random_objects_survive_the_editor(_: Shop, page: Page) -> None:
 def problems_lead_to_their_remedies(_: Shop, page: Page) -> None:
     for kind, label, place in (("Backup", "Old backup", "#/backups"), ("Upgrade", "Upgrade failed", "#/upgrade"), ("Node", "DiskPressure", "/x/disk"),
                                ("Node", "Host feature missing", "/x/details"), ("Node", "Process failed", "/x/logs"), ("Pod", "ImagePullBackOff", "/x/details"),
+                               ("Backup", "No claim selected", "/x/details"), ("Backup", "Repository damaged", "/x/details"),
                                ("Node", "Pod network fails", "/x/details"), ("Node", "No recovery passphrase", "#/create/configuration")):
         link = evaluate(page, "model.remedyOf", {"label": label, "object": {"kind": kind, "name": "x"}})["href"]
         same((label, link[-len(place):]), (label, place))

@@ -149,7 +149,7 @@ def restore(page: Page, as_of: str = "", folder: str = "") -> None:
     page.go(CLAIM + "data")
     page.click("Restore")
     if as_of:
-        page.choose("As of", as_of.replace("T", " ").replace("Z", " UTC"))
+        page.choose("Point", page.shows(as_of.replace("T", " ").replace("Z", " UTC"), at="dialog option"))
     if folder:
         page.fill("Folder or file", folder)
     same(page.texts("dialog button[aria-disabled=true]"), ["Restore"])
@@ -178,6 +178,46 @@ def a_folder_and_a_volume_are_restored(h: hosts.Hosts, shop: Shop, page: Page) -
         page.row("Succeeded", "Restored as of")
         shop.start("app", "data", "log")
         same(read(shop), expected)
+
+
+def a_restore_is_undone_and_one_of_an_older_backup_is_acknowledged(h: hosts.Hosts, shop: Shop, page: Page) -> None:
+    shop.stop("app")
+    page.click("Undo a restore")
+    page.shows("replaces all files of the volume", at="dialog")
+    page.fill("Type the claim's name to confirm", "data")
+    page.picture("volume-undo")
+    page.confirm("Undo")
+    page.row("Succeeded", "The last restore was undone")
+    shop.start("app", "data", "log")
+    same(read(shop), ["1", "3", "3"])
+    shop.stop("app")
+    h.api().delete("volumerestore", "data", namespace=NAMESPACE)
+    run = {"time": "2100-01-01T00:00:00Z", "source": {"cluster": shop.status("daily")["volumes"]["cluster"]}}
+    h.api().apply(in_shop(thing("VolumeRestore", "data", VERSION, spec={"backupName": "daily", **run})))
+    page.row("Succeeded: Older backup", h.api().get(BACKUPS, "daily")["status"]["time"][11:19])
+    page.picture("volume-restore-older")
+    page.go("")
+    page.row("VolumeRestore shop/data")
+    page.click("See the restore")
+    page.shows("OlderBackup", "node1", at=".facts")
+    page.click("Acknowledge")
+    page.confirm("Acknowledge")
+    page.shows("was deleted", at=".notice")
+    assert "VolumeRestore" not in shop.keelson("health", status=None)
+    shop.start("app", "data", "log")
+
+
+def the_backup_shows_its_verification_and_its_jobs(h: hosts.Hosts, shop: Shop, page: Page) -> None:
+    page.go(BACKUP)
+    page.row("node1", "Verified")
+    page.click("Volume settings")
+    page.fill("Percent of the data to verify after each run", "0")
+    page.confirm("Save")
+    same(h.api().get(BACKUPS, "daily")["spec"]["volumes"]["verifyPercent"], 0)
+    page.click("Volume jobs")
+    page.row("Verify", "node1", "Succeeded")
+    page.click(next(job["metadata"]["name"] for job in h.api().list("volumejobs") if job["spec"]["type"] == "Backup"))
+    page.shows("Succeeded", "shop/", "daily", at=".facts")
 
 
 def delete_claim(h: hosts.Hosts, shop: Shop, page: Page) -> None:
@@ -306,4 +346,5 @@ hosts.enter_namespace()
 sys.exit(hosts.run(Node(1, config=f"backup: {{passphrase: {PASSPHRASE}}}\n"), [("the console starts", the_console_starts), *map(in_browser, (
     volumes_without_a_backup_are_shown, the_form_selects_claims_credentials_and_live_copies, failures_are_shown_and_reach_the_webhook,
     new_credentials_replace_the_old_and_restic_takes_the_password, a_folder_and_a_volume_are_restored,
+    a_restore_is_undone_and_one_of_an_older_backup_is_acknowledged, the_backup_shows_its_verification_and_its_jobs,
     a_deleted_volume_comes_back_from_its_node_or_from_a_backup, a_namespace_is_restored_with_its_data_and_the_rights_of_the_user))]))

@@ -11,6 +11,7 @@ import type { Claim, Labels } from "../api/types";
 import { LoadErrors, Notice, Select } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
 import { Checkbox, TextField } from "../components/fields";
+import { selects } from "../model/backups";
 import { formatSelector, formatTime, labelPairs } from "../model/format";
 
 const COPY_MODE = "machine.keelson.dev/copy-mode";
@@ -54,6 +55,7 @@ function VolumesForm({ backup }: { backup: Backup }): VNode {
   const [labels, setLabels] = useState(labelPairs(before?.selector?.matchLabels).join(", "));
   const [target, setTarget] = useState(before?.disk ? "disk" : before?.path ? "path" : "s3");
   const [place, setPlace] = useState(before?.disk ?? before?.path ?? "");
+  const [percent, setPercent] = useState(String(before?.verifyPercent ?? ""));
   const [separate, setSeparate] = useState(Boolean(before?.secretName));
   const [keyId, setKeyId] = useState("");
   const [key, setKey] = useState("");
@@ -61,11 +63,8 @@ function VolumesForm({ backup }: { backup: Backup }): VNode {
   const all = useWatch(claims);
   const matchLabels = parseLabels(labels);
   const expressions = formatSelector({ matchExpressions: before?.selector?.matchExpressions });
-  const selected = all.items.filter(
-    ({ metadata }) =>
-      (!words(namespaces).length || words(namespaces).includes(metadata.namespace ?? "")) &&
-      Object.entries(matchLabels).every(([name, value]) => metadata.labels?.[name] === value),
-  );
+  const wanted = { namespaces: words(namespaces), selector: { ...before?.selector, matchLabels } };
+  const selected = all.items.filter((claim) => selects(wanted, claim));
   const hasSecret = enabled && target === "s3" && separate;
   const needsKey = hasSecret && (!before?.secretName || Boolean(keyId || key));
   const lacksBucket = enabled && target === "s3" && !backup.spec?.s3;
@@ -78,6 +77,7 @@ function VolumesForm({ backup }: { backup: Backup }): VNode {
       secretName: secretName ?? null,
       disk: target === "disk" ? place : null,
       path: target === "path" ? place : null,
+      verifyPercent: percent ? Number(percent) : null,
     };
     const body = { spec: { volumes: enabled ? volumes : null } };
     return requestJson(pathOf(backups, backup.metadata), { method: "PATCH", body });
@@ -133,6 +133,13 @@ function VolumesForm({ backup }: { backup: Backup }): VNode {
               <TextField label="Secret access key" secret {...keyField} value={key} onChange={setKey} />
             </>
           )}
+          <TextField
+            label="Percent of the data to verify after each run"
+            placeholder="2"
+            pattern="100|\d{1,2}"
+            value={percent}
+            onChange={setPercent}
+          />
           <LoadErrors sources={[all]} />
           {selected.length > 0 ? (
             <details>

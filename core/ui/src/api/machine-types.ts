@@ -67,10 +67,74 @@ export interface BackupVolumes {
   secretName?: string;
   disk?: string;
   path?: string;
+  verifyPercent?: number;
 }
 
-export interface VolumeRestore extends KubeObject<Progress & { time: string }> {
-  spec: { backupName: string; time?: string; allowLate?: boolean; path?: string };
+/** The last verification of a node's repository. */
+export interface Repository extends Progress {
+  node: string;
+  time?: string;
+  damaged?: boolean;
+}
+
+export type ClaimCounts = Partial<Record<"succeeded" | "pending" | "failed" | "skipped" | "waiting", number>>;
+
+/** Below stored format 5, it has only `claims`. */
+interface BackupVolumesStatus {
+  claims?: ClaimBackup[];
+  counts?: ClaimCounts;
+  truncated?: boolean;
+  repositories?: Repository[];
+  predecessors?: { cluster: string }[];
+}
+
+export interface RestorePoint {
+  snapshot: string;
+  backupName: string;
+  cluster: string;
+  node: string;
+  time: string;
+  readTime: string;
+  incomplete?: boolean;
+}
+
+export interface RestoreSpec {
+  backupName?: string;
+  snapshot?: string;
+  time?: string;
+  allowLate?: boolean;
+  path?: string;
+  source?: { namespace?: string; name?: string; node?: string };
+  undo?: boolean;
+}
+
+export interface VolumeRestore
+  extends KubeObject<Progress & { time: string; reason: string; point: RestorePoint }> {
+  spec: RestoreSpec;
+}
+
+interface VolumeJobStatus extends Progress {
+  observedGeneration: number;
+  time: string;
+  damaged: boolean;
+  point: RestorePoint;
+  points: RestorePoint[];
+  omittedPoints: number;
+  undoable: boolean;
+  replaced: { time: string; path?: string };
+}
+
+export interface VolumeJob extends KubeObject<VolumeJobStatus> {
+  spec: {
+    type: string;
+    nodeName: string;
+    cluster: string;
+    claim?: { namespace: string; name: string };
+    backupName?: string;
+    time?: string;
+    restore?: RestoreSpec;
+    point?: RestorePoint;
+  };
 }
 
 interface BackupStatus extends Progress {
@@ -78,7 +142,7 @@ interface BackupStatus extends Progress {
   nextTime: string;
   files: { name: string; time: string; sizeBytes: number; sha256?: string; holders?: string[] }[];
   s3: Progress;
-  volumes: { claims?: ClaimBackup[] };
+  volumes: BackupVolumesStatus;
 }
 
 export type Bucket = Partial<

@@ -58,7 +58,12 @@ export async function restoreNamespace(
     requestJson(PATH, { method: "POST", query, body, signal });
   const { origin } = file;
   const time = origin?.backup && origin.backup === choices.volumesFrom ? origin.time : file.time;
-  const { id } = await send<{ id: string }>({ step: "begin", time, clusterID: origin?.clusterID, ...choices });
+  const { id } = await send<{ id: string }>({
+    step: "begin",
+    time,
+    clusterID: origin?.clusterID,
+    ...choices,
+  });
   let step: Step = { lines: [] };
   try {
     for await (const { body } of batchesOf(valuesFor(file, choices.namespace)))

@@ -51,6 +51,7 @@ export const namespaces = clusterScoped<k8s.KubeObject>("v1", "Namespace");
 export const nodes = clusterScoped<k8s.KubeNode>("v1", "Node");
 export const volumes = clusterScoped<k8s.Volume>("v1", "PersistentVolume");
 export const backups = clusterScoped<machine.Backup>(MACHINE, "Backup");
+export const volumeJobs = clusterScoped<machine.VolumeJob>(MACHINE, "VolumeJob");
 export const machines = clusterScoped<machine.NodeMachine>(MACHINE, "NodeMachine");
 export const members = clusterScoped<machine.Member>(MACHINE, "Member");
 export const notifiers = clusterScoped<machine.Notifier>(MACHINE, "Notifier");

@@ -4,8 +4,11 @@ import type { Problem } from "./problems";
 
 /** The first rule that matches "KIND LABEL" applies. Its place is a page or a tab; without one, its text is a command. */
 const RULES: [pattern: RegExp, text: string, place?: string][] = [
+  [/^Backup No claim/, "Change its volume settings", "details"],
   [/^Backup (No|Old) /, "Take a backup", "#/backups"],
+  [/^Backup (Volume|Repository|Verification)/, "See its volumes", "details"],
   [/^Backup /, "Edit the Backup", "yaml"],
+  [/^VolumeRestore /, "See the restore", "details"],
   [/^Node (DiskWarning|IOErrors|FileSystem)/, "See the hardware", "hardware"],
   [/^Node Disk/, "See what fills it", "disk"],
   [/^Node (Mixed versions|Release)|^Upgrade /, "Go to upgrades", "#/upgrade"],

@@ -4,14 +4,27 @@ import { RestoreAction } from "../actions/volume-restore";
 import { requestJson } from "../api/client";
 import { useLoad, useWatch } from "../api/hooks";
 import { keyOf } from "../api/informer";
-import type { Backup } from "../api/machine-types";
-import { backups, claims, pathOf, secrets } from "../api/resources";
+import type { Backup, Repository } from "../api/machine-types";
+import { backups, claims, pathOf, secrets, volumeJobs } from "../api/resources";
 import type { Claim } from "../api/types";
-import { Badge, Facts, ObjectLink, Placeholder, Section } from "../components/basics";
+import { Badge, Facts, Notice, ObjectLink, Placeholder, Section } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
 import { download } from "../components/download";
 import { type Column, stateColumn, Table } from "../components/table";
-import { backupState, backupsByClaim, type Entry, entriesOf, phaseState, targetOf } from "../model/backups";
+import {
+  backupState,
+  backupsByClaim,
+  countsOf,
+  type Entry,
+  entriesOf,
+  mayHaveData,
+  phaseState,
+  repositoriesOf,
+  repositoryState,
+  selectedCount,
+  selectsNothing,
+  targetOf,
+} from "../model/backups";
 import { formatBytes, formatTime, join } from "../model/format";
 import { referenceTo } from "../router";
 import { VolumeRestores } from "./volume-restores";
@@ -54,20 +67,22 @@ function PasswordForm({ backup, node }: { backup: Backup; node: string }): VNode
 }
 
 function Repositories({ backup }: { backup: Backup }): VNode {
-  const nodes = [...new Set(entriesOf(backup).flatMap(({ node }) => node ?? []))].sort();
   return (
     <Section title="Repositories">
-      <Table<string>
+      <Table<Repository>
         noun="repositories"
-        rows={nodes}
-        rowKey={(node) => node}
+        rows={repositoriesOf(backup)}
+        rowKey={({ node }) => node}
         columns={[
-          { title: "Node", style: "text", value: (node) => node },
+          { title: "Node", style: "text", value: ({ node }) => node },
+          stateColumn(repositoryState),
+          { title: "Last intact", value: ({ time }) => time && formatTime(time) },
+          { title: "Message", style: "text", value: ({ message }) => message },
           {
             title: "Actions",
             style: "number",
             value: () => undefined,
-            render: (node) => (
+            render: ({ node }) => (
               <Action label="Download password" title={`The repository of ${node}`}>
                 <PasswordForm backup={backup} node={node} />
               </Action>
@@ -80,8 +95,19 @@ function Repositories({ backup }: { backup: Backup }): VNode {
 }
 
 function BackupVolumes({ backup }: { backup: Backup }): VNode {
+  const selected = selectedCount(backup);
+  const listed = entriesOf(backup).filter(({ phase }) => phase !== "Removed").length;
   return (
-    <Section title="Volumes">
+    <Section title="Volumes" actions={<ObjectLink to={{ ...volumeJobs, name: "" }}>Volume jobs</ObjectLink>}>
+      {selectsNothing(backup) && (
+        <Notice severity="warning">No claim matches the namespaces and labels of this Backup.</Notice>
+      )}
+      {listed < selected && (
+        <Notice>
+          Only {listed} of its {selected} claims are listed. Each of the others has a volume job, and is
+          restored from its own page.
+        </Notice>
+      )}
       <Table<Entry>
         noun="volumes"
         rows={entriesOf(backup)}
@@ -101,7 +127,7 @@ function BackupVolumes({ backup }: { backup: Backup }): VNode {
             title: "Actions",
             style: "number",
             value: () => undefined,
-            render: (entry) => <RestoreAction entries={[entry]} />,
+            render: (entry) => mayHaveData(entry) && <RestoreAction entries={[entry]} />,
           },
         ]}
       />
@@ -122,6 +148,9 @@ export function BackupSummary({ object }: { object: Backup }): VNode {
           Next: status?.nextTime && formatTime(status.nextTime),
           Bucket: join(": ", spec?.s3?.bucket, status?.s3?.phase),
           Volumes: spec?.volumes ? `To ${targetOf(object)}` : "Not backed up",
+          Claims: Object.entries(countsOf(object))
+            .flatMap(([phase, count]) => (count ? `${count} ${phase}` : []))
+            .join(", "),
         }}
       />
       {spec?.volumes && <BackupVolumes backup={object} />}

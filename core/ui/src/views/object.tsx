@@ -9,6 +9,7 @@ import { Delete } from "../actions/delete";
 import { Cordon, Drain, Power } from "../actions/node";
 import { Export, Import } from "../actions/volume";
 import { RestoreVolume } from "../actions/volume-restore";
+import { DismissRestore, UndoRestore } from "../actions/volume-restore-end";
 import { Pause, Restart, RollBack, Scale } from "../actions/workload";
 import { useWatch } from "../api/hooks";
 import { namespaceUsages, type Resource, type Subject } from "../api/resources";
@@ -29,6 +30,8 @@ import { IngressSummary, ServiceSummary } from "./network";
 import { NodeHardware, NodeSummary } from "./nodes";
 import { PodSummary } from "./pod";
 import { UsageGraphs } from "./usage";
+import { VolumeJobSummary } from "./volume-job";
+import { VolumeRestoreSummary } from "./volume-restores";
 import { WorkloadLog } from "./workload-log";
 import { CronJobSummary, WorkloadSummary } from "./workloads";
 
@@ -65,7 +68,7 @@ const KINDS: Record<string, KindView> = {
   "/PersistentVolumeClaim": view({
     Summary: ClaimSummary,
     tabs: { Files: ClaimFiles },
-    actions: [RestoreVolume, Export, Import],
+    actions: [RestoreVolume, UndoRestore, Export, Import],
   }),
   "/ConfigMap": view({ Summary: DataSummary }),
   "/Secret": view({ Summary: DataSummary }),
@@ -77,6 +80,8 @@ const KINDS: Record<string, KindView> = {
   "batch/CronJob": view({ Summary: CronJobSummary, actions: [RunNow, Suspend] }),
   "batch/Job": view(WORKLOAD),
   "machine.keelson.dev/Backup": view({ Summary: BackupSummary, actions: [BucketSettings, VolumeSettings] }),
+  "machine.keelson.dev/VolumeJob": view({ Summary: VolumeJobSummary }),
+  "machine.keelson.dev/VolumeRestore": view({ Summary: VolumeRestoreSummary, actions: [DismissRestore] }),
   "networking.k8s.io/Ingress": view({ Summary: IngressSummary }),
 };
 

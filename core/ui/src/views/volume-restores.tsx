@@ -1,18 +1,44 @@
-// The progress of VolumeRestores.
+// The progress and the result of VolumeRestores.
 import type { VNode } from "preact";
-import { CancelRestore } from "../actions/volume-restore";
+import { DismissRestore } from "../actions/volume-restore-end";
 import { useWatch } from "../api/hooks";
 import type { VolumeRestore } from "../api/machine-types";
 import { claims, volumeRestores } from "../api/resources";
-import { ObjectLink, Section } from "../components/basics";
+import { Badge, Facts, ObjectLink, Section } from "../components/basics";
 import { stateColumn, Table, timeColumn } from "../components/table";
-import { phaseState } from "../model/backups";
+import { pointText, restoreState } from "../model/backups";
 import { formatTime, join } from "../model/format";
 
-function describe({ status }: VolumeRestore): string | undefined {
-  return status?.phase === "Succeeded" && status.time
-    ? join(" ", `Restored as of ${formatTime(status.time)}.`, status.message && `Warning: ${status.message}.`)
-    : status?.message;
+function describe({ spec, status }: VolumeRestore): string | undefined {
+  if (status?.phase !== "Succeeded") return status?.message;
+  const result = spec.undo
+    ? "The last restore was undone."
+    : status.time && `Restored as of ${formatTime(status.time)}.`;
+  return join(" ", result, status.message && `Warning: ${status.message}.`);
+}
+
+function sourceOf({ spec, status }: VolumeRestore): string {
+  return spec.undo ? "Undo" : join(": ", status?.point?.backupName ?? spec.backupName, spec.path);
+}
+
+export function VolumeRestoreSummary({ object }: { object: VolumeRestore }): VNode {
+  const { metadata, spec, status } = object;
+  const point = status?.point;
+  return (
+    <Facts
+      facts={{
+        Status: <Badge {...restoreState(object)} />,
+        Reason: status?.reason,
+        Message: describe(object),
+        Claim: <ObjectLink to={{ ...claims, ...metadata }} />,
+        From: sourceOf(object),
+        "Source claim": join("/", spec.source?.namespace, spec.source?.name),
+        Point: point && pointText(point),
+        Read: point && `${formatTime(point.readTime)} on ${point.node}`,
+        "Cluster ID": point?.cluster,
+      }}
+    />
+  );
 }
 
 /** claim: undefined for all of the namespace. */
@@ -33,15 +59,16 @@ export function VolumeRestores({ namespace, claim }: { namespace?: string; claim
             value: ({ metadata }) => metadata.name,
             render: ({ metadata }) => <ObjectLink to={{ ...claims, ...metadata }} />,
           },
-          stateColumn(({ status }) => phaseState(status?.phase)),
-          { title: "From", style: "text", value: ({ spec }) => join(": ", spec.backupName, spec.path) },
+          stateColumn(restoreState),
+          { title: "From", style: "text", value: sourceOf },
+          { title: "Point", style: "text", value: ({ status }) => status?.point && pointText(status.point) },
           { title: "Message", style: "text", value: describe },
           timeColumn("Age", ({ metadata }) => metadata.creationTimestamp),
           {
             title: "Actions",
             style: "number",
             value: () => undefined,
-            render: (restore) => restore.status?.phase !== "Succeeded" && <CancelRestore restore={restore} />,
+            render: (restore) => <DismissRestore object={restore} />,
           },
         ]}
       />

@@ -7,7 +7,7 @@ import * as api from "../api/resources";
 import type { Claim, Pod } from "../api/types";
 import { Age, Badge, Meter, Notice, ObjectLink, Page, type Source } from "../components/basics";
 import { ObjectTable, stateColumn } from "../components/table";
-import { backupsByClaim, protectionOf } from "../model/backups";
+import { backupsByClaim, protectionOf, unlistedIn } from "../model/backups";
 import { count, formatBytes, join, parseQuantity } from "../model/format";
 import { isFinished, type State } from "../model/state";
 import { referenceTo } from "../router";
@@ -45,9 +45,18 @@ export function ClaimTable({
   const usages = usePoll<{ items: Usage[] }>(api.pathOf(api.namespaceUsages, { namespace }));
   const backups = useWatch(api.backups);
   const byClaim = backupsByClaim(backups.items);
-  const protection = (claim: Claim) => protectionOf(claim, byClaim.get(keyOf(claim)));
+  const isUnlisted = (claim: Claim): boolean =>
+    unlistedIn(backups.items, claim, byClaim.get(keyOf(claim))).length > 0;
+  const protection = (claim: Claim): ReturnType<typeof protectionOf> => {
+    const known = protectionOf(claim, byClaim.get(keyOf(claim)));
+    return !known.time && isUnlisted(claim)
+      ? { warning: { label: "Not listed", severity: "neutral" } }
+      : known;
+  };
   const knowsBackups = !backups.loading && !backups.error;
-  const unprotected = claims.items.filter((claim) => claim.spec.volumeName && !protection(claim).time);
+  const unprotected = claims.items.filter(
+    (claim) => claim.spec.volumeName && !protection(claim).time && !isUnlisted(claim),
+  );
   const measured = new Map(
     usages.data?.items.flatMap(({ metadata, volumes = [] }) =>
       volumes.map((one) => [`${metadata.name}/${one.name}`, one]),

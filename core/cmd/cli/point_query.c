@@ -1,0 +1,181 @@
+/* See point_query.h. */
+#include "cmd/cli/point_query.h"
+
+#include "cmd/cli/node.h"
+#include "kube/volume/volume_job.h"
+
+enum {
+    /* A node runs them in turn, and the leader deletes one that has waited for ten minutes. */
+    RUNNING_MAX = 16,
+    NODE_GRACE_MS = 30 * 1000,
+};
+
+struct run {
+    struct point_query *const *queries;
+    size_t count, started;
+    struct point_query_options options;
+    struct point_query *running[RUNNING_MAX];
+    int64_t began_ms;
+};
+
+static const char *job_path(struct session *s, const struct point_query *q)
+{
+    return session_path(s, VOLUME_JOBS_PATH "/", json_path_cstr(q->job, "metadata.name"), "");
+}
+
+static void finish(struct session *s, struct point_query *q, enum point_query_state state,
+                   const char *why)
+{
+    struct err ignored = {0};
+    q->state = state;
+    q->why = arena_strdup(&s->memory, why ? why : "");
+    if (q->job) /* if this fails, the leader deletes it */
+        (void)!session_request(
+            s, &(struct session_request){.method = "DELETE", .path = job_path(s, q)}, NULL,
+            &ignored);
+}
+
+/* Whether the last response names a field of the restore's spec as the cause. */
+static bool is_spec_rejected(struct session *s)
+{
+    struct json *status;
+    if (json_parse(s->arena, buf_str(&s->body), NULL, &status, NULL) < 0)
+        return false;
+    for (const struct json *c = json_first(json_path(status, "details.causes")); c; c = c->next)
+        if (str_starts(json_path_str(c, "field"), STR("spec.restore.")))
+            return true;
+    return false;
+}
+
+static int create_job(struct session *s, struct point_query *q, struct err *err)
+{
+    struct arena *a = s->arena;
+    struct json *job = json_new(a, JSON_OBJECT), *created;
+    json_set_cstr(a, job, "apiVersion", MACHINE_API_VERSION);
+    json_set_cstr(a, job, "kind", "VolumeJob");
+    json_set_path(a, job, "metadata.generateName", json_new_cstr(a, "list-"));
+    json_set_path(a, job, "spec.type", json_new_cstr(a, "List"));
+    json_set_path(a, job, "spec.claim.namespace", json_new_cstr(a, q->ns));
+    json_set_path(a, job, "spec.claim.name", json_new_cstr(a, q->claim));
+    json_set_path(a, job, "spec.restore", json_clone(a, q->spec));
+    if (q->node)
+        json_set_path(a, job, "spec.nodeName", json_new_cstr(a, q->node));
+    const struct session_request r = {.method = "POST", .path = VOLUME_JOBS_PATH, .object = job};
+    const int rc = session_request(s, &r, &created, err);
+    if (rc == 0) {
+        q->job = json_clone(&s->memory, created);
+        q->state = POINT_QUERY_RUNNING;
+    } else if (rc == -E_FORBIDDEN) {
+        finish(s, q, POINT_QUERY_FORBIDDEN, err->text);
+    } else if (rc == -E_NOT_FOUND) {
+        finish(s, q, POINT_QUERY_UNSUPPORTED, "the server's release has no VolumeJobs");
+    } else if (rc == -E_BAD_REQUEST || (rc == -E_INVALID && !is_spec_rejected(s))) {
+        finish(s, q, POINT_QUERY_UNSUPPORTED, err->text);
+    } else {
+        return rc;
+    }
+    return 0;
+}
+
+/* False also if the user may not read the Node. */
+static bool is_node_down(struct session *s, const char *name)
+{
+    struct json *node;
+    struct err ignored = {0};
+    const int rc = session_get(s, session_path(s, "/api/v1/nodes/", name, ""), &node, &ignored);
+    return rc == -E_NOT_FOUND || (rc == 0 && !node_is_ready(node));
+}
+
+static int poll_job(struct session *s, const struct run *run, struct point_query *q,
+                    struct err *err)
+{
+    struct json *job = NULL;
+    const int rc = session_get(s, job_path(s, q), &job, err);
+    if (rc == -E_NOT_FOUND) { /* it has expired, as behind a long restore on its node */
+        q->state = POINT_QUERY_NEW;
+        q->job = NULL;
+        return 0;
+    }
+    if (rc == -E_FORBIDDEN) {
+        finish(s, q, POINT_QUERY_FORBIDDEN, err->text);
+        return 0;
+    }
+    if (rc < 0)
+        return rc;
+    struct json *status = json_get(job, "status");
+    const char *node = json_path_cstr(job, "spec.nodeName");
+    const bool is_overdue = loop_now_ms(s->loop) - run->began_ms > NODE_GRACE_MS;
+    if (volume_backup_has_phase(status, "Succeeded")) {
+        if (!run->options.keep_points)
+            json_remove(status, "points");
+        q->job = json_clone(&s->memory, job);
+        finish(s, q, POINT_QUERY_SUCCEEDED, "");
+    } else if (volume_backup_has_phase(status, "Failed")) {
+        finish(s, q, POINT_QUERY_FAILED, json_path_cstr(status, "message"));
+    } else if (is_overdue && !run->options.wait_for_node && is_node_down(s, node)) {
+        finish(s, q, POINT_QUERY_FAILED, arena_printf(s->arena, "node %s is not ready", node));
+    }
+    return 0;
+}
+
+/* Polls the query in that slot, and gives the slot to the next one once it is free. */
+static int advance(struct session *s, struct run *run, struct point_query **slot, struct err *err)
+{
+    int rc = *slot && (*slot)->state == POINT_QUERY_RUNNING ? poll_job(s, run, *slot, err) : 0;
+    while (rc == 0 && !(*slot && (*slot)->state == POINT_QUERY_RUNNING)) {
+        if (*slot && (*slot)->state == POINT_QUERY_NEW) {
+            rc = create_job(s, *slot, err);
+        } else if (run->started < run->count) {
+            *slot = run->queries[run->started++];
+        } else {
+            *slot = NULL;
+            break;
+        }
+    }
+    return rc;
+}
+
+static int check_finished(struct session *s, void *ctx, struct err *err)
+{
+    struct run *run = ctx;
+    const struct point_query *awaited = NULL;
+    for (size_t i = 0; i < RUNNING_MAX; i++) {
+        const int rc = advance(s, run, &run->running[i], err);
+        if (rc < 0)
+            return rc;
+        if (!awaited)
+            awaited = run->running[i];
+    }
+    if (s->memory.failed)
+        return err_set(err, E_NOMEM, "out of memory");
+    if (!awaited)
+        return 1;
+    progress_update(&s->progress, "%s/%s: waiting for node %s to list what can be restored",
+                    awaited->ns, awaited->claim, json_path_cstr(awaited->job, "spec.nodeName"));
+    return 0;
+}
+
+int point_queries_run(struct session *s, struct point_query *const *queries, size_t count,
+                      struct point_query_options options, struct err *err)
+{
+    struct run run = {
+        .queries = queries, .count = count, .options = options, .began_ms = loop_now_ms(s->loop)};
+    for (size_t i = 0; i < count; i++) {
+        queries[i]->state = POINT_QUERY_NEW;
+        queries[i]->job = NULL;
+    }
+    return session_wait(s, 0, check_finished, &run, err);
+}
+
+enum point_origin point_query_origin(const struct point_query *q, const struct json *backup,
+                                     const struct json *point)
+{
+    const struct str cluster = json_path_str(point, "cluster");
+    if (str_eq(cluster, json_path_str(q->job, "spec.cluster")))
+        return POINT_OF_THIS_CLUSTER;
+    for (const struct json *p = json_first(json_path(backup, "status.volumes.predecessors")); p;
+         p = p->next)
+        if (str_eq(cluster, json_path_str(p, "cluster")))
+            return POINT_OF_PREDECESSOR;
+    return POINT_OF_OTHER_CLUSTER;
+}

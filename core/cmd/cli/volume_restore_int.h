@@ -1,0 +1,70 @@
+/*
+ * `keelson volume restore`, in four steps. Only the last one changes anything.
+ *
+ *   volume_restore_targets.c   finds the claims, and what an earlier run of the command has left
+ *   volume_restore_points.c    resolves the flags to a snapshot for each
+ *   volume_restore_show.c      says what replaces what
+ *   volume_restore.c           asks, creates VolumeRestores of those snapshots, and waits
+ */
+#ifndef CLI_VOLUME_RESTORE_INT_H
+#define CLI_VOLUME_RESTORE_INT_H
+
+#include "cmd/cli/point_query.h"
+#include "cmd/cli/repair.h"
+#include "lib/base/map.h"
+
+/* Annotations of a VolumeRestore, which only this command reads. The first is the spec that the
+ * flags describe, as JSON: by it, the same command recognizes its restore although a snapshot was
+ * added. The second is the time at which --all has listed its points, and names its restores. */
+#define RESTORE_REQUESTED_SPEC "machine.keelson.dev/requested-spec"
+#define RESTORE_SET            "machine.keelson.dev/restore-set"
+
+enum target_state {
+    TARGET_OPEN,      /* not resolved yet */
+    TARGET_RESOLVED,  /* the query has its point, or what an undo brings back */
+    TARGET_UNKNOWN,   /* the point cannot be shown, and the cluster chooses it */
+    TARGET_RESUMED,   /* it has an unfinished restore of this command, which must not be deleted */
+    TARGET_DONE,      /* the run of --all that is resumed has restored it */
+    TARGET_FAILED,    /* it cannot be restored */
+    TARGET_NO_BACKUP, /* and none is expected: it is unused so far, or not local */
+};
+
+struct target {
+    const char *ns, *name;
+    bool exists, has_volume;    /* from before the command */
+    const struct json *restore; /* likewise, or NULL */
+    enum target_state state;
+    const char *why; /* of UNKNOWN, FAILED and NO_BACKUP */
+    struct point_query query;
+    bool told; /* how to cancel it */
+    struct target *next;
+};
+
+struct restore {
+    const char *words[1]; /* the claim */
+    const char *backup_name, *time, *snapshot, *path, *source, *source_node;
+    struct volume_claim_options claim;
+    bool all, undo, dry_run, yes;
+    struct json *spec;         /* as the flags describe it */
+    const struct json *backup; /* NULL with --undo */
+    struct map entries;        /* NAMESPACE/NAME -> the entry in its status.volumes.claims */
+    const char *set;           /* with --all: RESTORE_SET, or NULL until it is known */
+    struct target *targets;
+    size_t count;
+};
+
+/* Sets `backup`, `entries` and at least one target, which is OPEN, RESUMED or DONE. -E_EXISTS:
+ * another restore of one has not finished. */
+int restore_find_targets(struct session *s, struct restore *r, struct err *err) MUST_CHECK;
+/* The entry of the target's source, or NULL. A repository can have more than the status lists. */
+const struct json *restore_entry(struct arena *a, const struct restore *r, const struct target *t);
+
+/* Leaves no target OPEN. Of the claims that may share a pod, either all points were the selected
+ * ones at the same instant, or none is RESOLVED. */
+int restore_resolve(struct session *s, struct restore *r, struct err *err) MUST_CHECK;
+
+void restore_show(struct session *s, const struct restore *r, FILE *to);
+/* After success: the command that undoes it, if there is one. */
+void restore_show_undo(struct session *s, const struct restore *r);
+
+#endif

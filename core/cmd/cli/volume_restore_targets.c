@@ -1,0 +1,215 @@
+/* The claims of `keelson volume restore`. See volume_restore_int.h. */
+#include "cmd/cli/volume_restore_int.h"
+#include "kube/object_restore/volume_restore.h"
+#include "kube/volume/storage.h"
+#include "kube/volume/volume_backup.h"
+
+struct search {
+    struct session *session;
+    struct restore *restore;
+    struct target **end;
+};
+
+/* NULL: out of memory. */
+static struct target *add_target(struct search *x, const char *ns, const char *name)
+{
+    struct arena *a = x->session->arena;
+    struct target *t = arena_alloc(a, sizeof *t);
+    if (!t)
+        return NULL;
+    *t = (struct target){.ns = arena_strdup(a, ns), .name = arena_strdup(a, name)};
+    *x->end = t;
+    x->end = &t->next;
+    x->restore->count++;
+    return t;
+}
+
+static struct str key_of(struct arena *a, const char *ns, const char *name)
+{
+    return str_of(arena_printf(a, "%s/%s", ns, name));
+}
+
+const struct json *restore_entry(struct arena *a, const struct restore *r, const struct target *t)
+{
+    const char *ns = json_path_cstr(r->spec, "source.namespace");
+    const char *name = json_path_cstr(r->spec, "source.name");
+    return map_get(&r->entries, key_of(a, ns[0] ? ns : t->ns, name[0] ? name : t->name));
+}
+
+static int load_backup(struct session *s, struct restore *r, struct err *err)
+{
+    struct json *backup;
+    const int rc =
+        session_get(s, session_path(s, MACHINE_API "/backups/", r->backup_name, ""), &backup, err);
+    if (rc < 0)
+        return rc;
+    r->backup = backup;
+    for (struct json *c = json_first(json_path(backup, "status.volumes.claims")); c; c = c->next) {
+        const struct str key =
+            key_of(s->arena, json_path_cstr(c, "namespace"), json_path_cstr(c, "name"));
+        if (map_set(&r->entries, key, c, NULL) < 0)
+            return err_set(err, E_NOMEM, "out of memory");
+    }
+    return 0;
+}
+
+/* ---- one claim ---- */
+
+static int find_named(struct search *x, struct err *err)
+{
+    struct session *s = x->session;
+    const struct restore *r = x->restore;
+    const char *usual = s->config.ns[0] ? s->config.ns : "default";
+    const char *ns = r->claim.ns ? r->claim.ns : usual;
+    const char *claims = session_path(s, "/api/v1/namespaces/", ns, "/persistentvolumeclaims/");
+    struct json *claim = NULL;
+    const int rc = session_get(s, session_path(s, claims, r->words[0], ""), &claim, err);
+    if (rc == -E_NOT_FOUND && !r->claim.size)
+        return err_set(err, E_NOT_FOUND, "the namespace %s has no claim %s: check --namespace%s",
+                       ns, r->words[0], r->undo ? "" : ", or give --size to create it");
+    if (rc < 0 && rc != -E_NOT_FOUND)
+        return rc;
+    struct target *t = add_target(x, ns, r->words[0]);
+    if (!t)
+        return err_set(err, E_NOMEM, "out of memory");
+    t->exists = rc == 0;
+    t->has_volume = json_path_str(claim, "spec.volumeName").n > 0;
+    if (r->undo && !t->has_volume)
+        return err_set(err, E_NOT_FOUND, "%s/%s has no volume, so there is nothing to undo", ns,
+                       r->words[0]);
+    return 0;
+}
+
+/* ---- the claims that a Backup selects ---- */
+
+static void add_if_selected(void *ctx, const struct json *claim)
+{
+    struct search *x = ctx;
+    if (!volume_backup_selects(x->session->arena, x->restore->backup, claim))
+        return;
+    struct target *t = add_target(x, json_path_cstr(claim, "metadata.namespace"),
+                                  json_path_cstr(claim, "metadata.name"));
+    if (t) {
+        t->exists = true;
+        t->has_volume = json_path_str(claim, "spec.volumeName").n > 0;
+    }
+}
+
+/* ns: NULL for all. */
+static int search_namespace(struct search *x, const char *ns, struct err *err)
+{
+    const char *path =
+        ns ? session_path(x->session, "/api/v1/namespaces/", ns, "/persistentvolumeclaims")
+           : "/api/v1/persistentvolumeclaims";
+    return session_each(x->session, path, true, add_if_selected, x, err);
+}
+
+static int find_selected(struct search *x, struct err *err)
+{
+    const struct restore *r = x->restore;
+    const struct json *volumes = json_path(r->backup, "spec.volumes");
+    const struct json *namespaces = json_get(volumes, "namespaces");
+    int rc = 0;
+    if (volumes && !json_count(namespaces))
+        rc = search_namespace(x, r->claim.ns, err);
+    for (const struct json *ns = json_first(namespaces); ns && rc == 0; ns = ns->next)
+        if (!r->claim.ns || cstr_eq(json_cstr(ns), r->claim.ns))
+            rc = search_namespace(x, json_cstr(ns), err);
+    if (rc == 0 && !r->count)
+        return err_set(err, E_NOT_FOUND, "none of that Backup's claims exists");
+    return rc;
+}
+
+/* ---- the claims of the last --all ---- */
+
+/* Keeps only the restores of the newest set. */
+static void add_if_in_last_set(void *ctx, const struct json *restore)
+{
+    struct search *x = ctx;
+    struct restore *r = x->restore;
+    const struct str set = storage_annotation(restore, RESTORE_SET);
+    const int order = str_cmp(set, str_of(r->set ? r->set : ""));
+    if (!set.n || order < 0)
+        return;
+    if (order > 0) {
+        r->set = arena_strndup(x->session->arena, set.p, set.n);
+        r->count = 0;
+        x->end = &r->targets;
+    }
+    struct target *t = add_target(x, json_path_cstr(restore, "metadata.namespace"),
+                                  json_path_cstr(restore, "metadata.name"));
+    if (t)
+        t->exists = t->has_volume = true;
+}
+
+static int find_last_set(struct search *x, struct err *err)
+{
+    struct session *s = x->session;
+    const char *ns = x->restore->claim.ns;
+    const char *path = ns ? volume_restore_path(s->arena, ns, NULL) : MACHINE_API "/volumerestores";
+    const int rc = session_each(s, path, true, add_if_in_last_set, x, err);
+    if (rc == 0 && !x->restore->count)
+        return err_set(err, E_NOT_FOUND,
+                       "no VolumeRestore of an earlier --all exists: name a claim instead");
+    return rc;
+}
+
+/* ---- what an earlier run has left ---- */
+
+static bool is_of_this_command(struct arena *a, const struct restore *r, const struct json *restore)
+{
+    const struct str text = storage_annotation(restore, RESTORE_REQUESTED_SPEC);
+    struct json *requested;
+    if (json_equal(json_get(restore, "spec"), r->spec))
+        return true;
+    return json_parse(a, text, NULL, &requested, NULL) == 0 && json_equal(requested, r->spec);
+}
+
+static int find_restore(struct session *s, struct restore *r, struct target *t, struct err *err)
+{
+    struct json *restore;
+    const int rc = session_get(s, volume_restore_path(s->arena, t->ns, t->name), &restore, err);
+    if (rc < 0)
+        return rc == -E_NOT_FOUND ? 0 : rc;
+    t->restore = restore;
+    if (volume_backup_has_phase(json_get(restore, "status"), "Succeeded"))
+        return 0;
+    if (!is_of_this_command(s->arena, r, restore))
+        return volume_restore_conflict(t->ns, t->name, err);
+    t->state = TARGET_RESUMED;
+    const struct str set = storage_annotation(restore, RESTORE_SET);
+    if (r->all && str_cmp(set, str_of(r->set ? r->set : "")) > 0)
+        r->set = set.p;
+    return 0;
+}
+
+/* A second restore would replace what the first one keeps for an undo. */
+static void mark_done(struct arena *a, struct restore *r)
+{
+    for (struct target *t = r->targets; t && r->set; t = t->next)
+        if (t->state == TARGET_OPEN &&
+            str_is(storage_annotation(t->restore, RESTORE_SET), r->set) &&
+            is_of_this_command(a, r, t->restore))
+            t->state = TARGET_DONE;
+}
+
+int restore_find_targets(struct session *s, struct restore *r, struct err *err)
+{
+    struct search x = {.session = s, .restore = r, .end = &r->targets};
+    int rc = r->undo ? 0 : load_backup(s, r, err);
+    if (rc < 0)
+        return rc;
+    if (!r->all)
+        rc = find_named(&x, err);
+    else if (r->undo)
+        rc = find_last_set(&x, err);
+    else
+        rc = find_selected(&x, err);
+    if (s->arena->failed)
+        return err_set(err, E_NOMEM, "out of memory");
+    for (struct target *t = r->targets; t && rc == 0; t = t->next)
+        rc = find_restore(s, r, t, err);
+    if (rc == 0)
+        mark_done(s->arena, r);
+    return rc;
+}

@@ -1,0 +1,377 @@
+#!/usr/bin/env python3
+# binary: shipped
+"""`keelson volume points` and `volume restore`, first against a node of the last release, and then against two nodes of this one.
+The commands reach the API through a relay, at which a step can act between two requests. Needs root."""
+
+import json
+import os
+import pty
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any, Callable
+
+sys.path[:0] = [str(Path(__file__).resolve().parents[2] / "lib")]
+import hosts  # noqa: E402
+import pods  # noqa: E402
+from control import KEELSON  # noqa: E402
+from mock_api import MACHINE, MockAPI, Reply, Request, failure  # noqa: E402
+from pods import Object, same, thing  # noqa: E402
+from released_build import last_release_build  # noqa: E402
+from volume_backups import BACKUPS, NAMESPACE, NEVER, VERSION, shop_of  # noqa: E402
+from waiting import DEADLINE, until  # noqa: E402
+
+JOBS = f"{MACHINE}/volumejobs"
+RESTORES = f"{MACHINE}/namespaces/{NAMESPACE}/volumerestores"
+DAILY = f"{MACHINE}/backups/daily"
+SELECTED = {"backup": "yes"}
+NO_POINT = "cannot show the point"
+
+
+class Cluster(hosts.Hosts):
+    relay: MockAPI
+
+    def begin(self) -> None:
+        pods.boot(self)
+        for name in "relay", "target":
+            os.mkdir(f"{self.dir}/{name}")
+        self.relay = MockAPI(Path(self.dir, "relay"))
+        self.intercept({})
+        self.add_backup("daily", selector={"matchLabels": SELECTED})
+
+    def add_backup(self, name: str, **volumes: Any) -> None:
+        self.api().apply(thing("Backup", name, VERSION, spec={"schedule": NEVER, "plain": True, "keep": 20, "volumes": {"path": f"{self.dir}/target", **volumes}}))
+
+    def forward(self, request: Request) -> Reply:
+        headers = {name: request.headers[name] for name in ("content-type", "impersonate-user") if name in request.headers}
+        status, _, body = self.api().request(request.method, request.target, request.body or None, **headers)
+        return Reply(json.loads(body), status)
+
+    def intercept(self, routes: dict[str, Any]) -> None:
+        """Also forgets the requests so far."""
+        self.relay.script({**routes, "*": self.forward})
+
+    def sent(self, method: str, path: str) -> list[Request]:
+        return [r for r in self.relay.requests if r.method == method and r.target.startswith(path)]
+
+    def volume(self, words: str, status: int = 0) -> str:
+        return self.relay.run("volume", *words.split(), "--namespace", NAMESPACE, "--request-timeout=0", status=status)
+
+    def spawn(self, words: str, stdin: int = subprocess.DEVNULL) -> "subprocess.Popen[str]":
+        return subprocess.Popen([KEELSON, "volume", *words.split(), "--namespace", NAMESPACE], env=self.relay.environment(), stdin=stdin,
+                                stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+
+    def points(self, words: str) -> list[dict[str, str]]:
+        head, *rows = [line.split() for line in self.volume(f"points {words}").splitlines() if not line.startswith("[")]
+        return [dict(zip(head, row, strict=True)) for row in rows]
+
+    def use(self, pod: str, *claims: str, node: str = "node1") -> None:
+        """Has a pod use new claims that `daily` selects."""
+        for claim in claims:
+            shop_of(self).claim(claim)
+            self.api().patch("pvc", claim, {"metadata": {"labels": SELECTED}}, NAMESPACE)
+        shop_of(self).start(pod, *claims, node=node)
+        for claim in claims:
+            shop_of(self).reaches("daily", claim, "Waiting")
+
+    def directory(self, claim: str) -> Path:
+        volume = self.api().get("pv", self.api().get("pvc", claim, NAMESPACE)["spec"]["volumeName"])
+        return Path(volume["spec"]["local"]["path"])
+
+    def write(self, version: str, *claims: str) -> None:
+        for claim in claims:
+            for name in "ab":
+                (self.directory(claim) / name).write_text(version)
+
+    def read(self, *claims: str) -> str:
+        """Of each claim, its files a and b."""
+        return " ".join((self.directory(claim) / name).read_text() for claim in claims for name in "ab")
+
+    def back_up(self, version: str, *claims: str) -> str:
+        self.write(version, *claims)
+        at = shop_of(self).back_up("daily", *claims)
+        until(lambda: shop_of(self).status("daily")["volumes"],
+              lambda volumes: not any(one.get("phase") == "Pending" for one in (*volumes["claims"], *volumes.get("repositories", []))))
+        return at
+
+    def restore_of(self, claim: str) -> Object:
+        return self.api().find("volumerestore", claim, NAMESPACE) or {}
+
+
+def has(text: str, *parts: str) -> None:
+    same([part for part in parts if part not in text] and text, [])
+
+
+def read_until(process: "subprocess.Popen[str]", end: str) -> str:
+    assert process.stdout
+    text = ""
+    while not text.endswith(end):
+        piece = process.stdout.read(1)
+        assert piece, f"it has ended without {end!r}: {text}"
+        text += piece
+    return text
+
+
+def run_undo(h: Cluster, said: str) -> str:
+    """The command that was printed, as a shell reads it."""
+    [command] = re.findall(r"^To undo this within a day: keelson (.*)$", said, re.M)
+    done = subprocess.run(["sh", "-c", f'"$0" {command} --yes', KEELSON], env=h.relay.environment(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                          text=True, timeout=DEADLINE)
+    assert done.returncode == 0, done.stdout
+    return done.stdout
+
+
+def the_last_release_restores_as_before(h: Cluster) -> None:
+    h.install(last_release_build() / "keelson")
+    h.begin()
+    h.use("app", "data")
+    h.back_up("1", "data")
+    h.write("2", "data")
+    shop_of(h).stop("app")
+    has(h.volume("points data", 1), "has no VolumeJobs")
+    has(h.volume("restore data --from daily --dry-run", 1), NO_POINT)
+    has(h.volume("restore data --undo --yes", 1), "--undo is not possible")
+    has(h.volume("restore data --from daily --snapshot 0123abcd --yes", 1), "--snapshot is not possible")
+    h.intercept({f"POST {JOBS}": failure(403, "forbidden")})  # then only the server can tell that it knows no snapshots
+    has(h.volume("restore data --from daily --snapshot 0123abcd --yes", 1), "spec.snapshot")
+    h.intercept({})
+    same((h.read("data"), h.restore_of("data")), ("2 2", {}))
+    for words in "data", "--all":
+        h.write("2", "data")
+        said = h.volume(f"restore {words} --from daily --yes")
+        has(said, NO_POINT, "Restored shop/data as of 2")
+        same(("To undo" in said, h.read("data")), (False, "1 1"))
+
+
+def points_are_listed_for_one_backup_or_all(h: Cluster) -> None:
+    h.begin()
+    h.use("app", "data", "log")
+    has(h.volume("points data"), "shop/data has no backups")
+    runs = [h.back_up(version, "data", "log") for version in "12"]
+    h.add_backup("weekly", namespaces=[NAMESPACE])
+    runs.append(shop_of(h).back_up("weekly", "data", "log"))
+    same([(p["BACKUP"], p["RUN"], p["NODE"], p["CLUSTER"], p["FILES"]) for p in h.points("data")],
+         [(backup, run, "node1", "this", "complete") for backup, run in zip(("weekly", "daily", "daily"), reversed(runs))])
+    same([p["RUN"] for p in h.points("data --from daily")], runs[1::-1])
+    same([job for job in h.api().list("volumejobs") if job["spec"]["type"] == "List"], [])
+    h.api().delete(BACKUPS, "weekly")
+
+
+def bad_flags_and_refusals_change_nothing(h: Cluster) -> None:
+    shop_of(h).stop("app")
+    h.write("3", "data", "log")
+    h.intercept({})
+    for words in ("data --from daily --path=", "data --undo --from daily", "data --undo --path a", "--undo", "data", "data --from daily --snapshot=",
+                  "--all --from daily --snapshot 0123abcd", "data --from daily --snapshot 0123abcd --time 2027-01-01T00:00:00Z"):
+        h.volume(f"restore {words} --yes", 2)
+    for words, error in (("data --from daily --snapshot 0123abcd", "no snapshot 0123abcd"), ("data --from daily --path ../a", "relative path"),
+                         ("data --from daily --time 2001-01-01T00:00:00Z", "oldest backup"), ("data --undo", "keeps nothing"),
+                         ("--all --undo", "no VolumeRestore of an earlier --all"), ("new --from daily --size 1Mi --node node1", "no backup of that claim"),
+                         ("new --from daily --source data --size 1Mi", "choose its node with --node")):
+        said = h.volume(f"restore {words} --yes", 1)
+        has(said, error)
+        assert NO_POINT not in said, said
+    newest = h.points("data")[0]
+    shown = f"snapshot {newest['SNAPSHOT']} replaces all files", newest["RUN"], newest["READ"], "can be undone", "This replaces all files of shop/data."
+    has(h.volume("restore data --from daily", 1), *shown, "add --yes")
+    has(h.volume("restore data --from daily --dry-run"), *shown, "Nothing was changed")
+    has(h.volume("restore --all --from daily --dry-run"), *shown[:4], "shop/log: snapshot", "of 2 claims")
+    same(([r.target for r in h.relay.changes() if not r.target.startswith(JOBS)], h.read("data", "log")), ([], "3 3 3 3"))
+
+
+def what_was_shown_is_restored_although_a_backup_follows(h: Cluster) -> None:
+    newest = h.points("data")[0]
+    ours, theirs = pty.openpty()
+    with h.spawn("restore data --from daily", theirs) as process:
+        try:
+            has(read_until(process, "[y/N] "), f"snapshot {newest['SNAPSHOT']} replaces")
+            h.back_up("3", "data", "log")
+            os.write(ours, b"y\n")
+            said = process.communicate(timeout=DEADLINE)[0]
+        finally:
+            process.kill()
+    has(said, f"Restored shop/data as of {newest['READ']}.")
+    spec = h.restore_of("data")["spec"]
+    same((h.read("data"), spec["snapshot"][:8], spec["source"]), ("2 2", newest["SNAPSHOT"], {"node": "node1"}))
+    said = run_undo(h, said)
+    has(said, "replaces all files", "Undid the last restore of shop/data.")
+    same(h.read("data"), "3 3")
+    run_undo(h, said)
+    same(h.read("data"), "2 2")
+
+
+def a_path_of_a_snapshot_is_restored_and_undone(h: Cluster) -> None:
+    oldest, kubeconfig = h.points("data")[-1]["SNAPSHOT"], shutil.copy(h.relay.kubeconfig, f"{h.dir}/the owner's")
+    said = h.relay.run("volume", "restore", "data", "-n", NAMESPACE, "--from", "daily", "--snapshot", oldest, "--path", "a", "--yes", "--kubeconfig", kubeconfig)
+    has(said, f"snapshot {oldest} replaces a.", "This replaces a of shop/data.", "--kubeconfig '")
+    same(h.read("data"), "1 2")
+    has(run_undo(h, said), "replaces a.")
+    same(h.read("data"), "2 2")
+
+
+def interrupt(h: Cluster, words: str) -> None:
+    with h.spawn(words) as process:
+        try:
+            read_until(process, "is using the volume")
+        finally:
+            process.kill()
+
+
+def only_the_same_command_resumes_a_restore(h: Cluster) -> None:
+    shop, oldest = shop_of(h), h.points("data")[-1]["SNAPSHOT"]
+    shop.start("app", "data", "log")
+    interrupt(h, f"restore data --from daily --snapshot {oldest} --yes")
+    has(h.volume("restore data --from daily --yes", 1), "another restore of data has not finished")
+    h.api().delete("volumerestore", "data", namespace=NAMESPACE)
+    interrupt(h, "restore data --from daily --yes")
+    uid = h.restore_of("data")["metadata"]["uid"]
+    with h.spawn("restore data --from daily --yes") as process:
+        try:
+            read_until(process, "this resumes the restore")
+            shop.stop("app")
+            has(process.communicate(timeout=DEADLINE)[0], "Restored shop/data", "To undo")
+        finally:
+            process.kill()
+    same((process.returncode, h.restore_of("data")["metadata"]["uid"], h.read("data")), (0, uid, "3 3"))
+
+
+def a_user_without_the_right_to_list_restores_as_before(h: Cluster) -> None:
+    rules = [{"apiGroups": ["*"], "resources": ["backups", "backups/content", "volumerestores", "persistentvolumeclaims"], "verbs": ["*"]}]
+    h.api().apply(thing("ClusterRole", "restorer", "rbac.authorization.k8s.io/v1", rules=rules))
+    pods.kubectl(h, "create", "clusterrolebinding", "restorer", "--clusterrole=restorer", "--user=restorer")
+    for words in "data", "--all":
+        h.write("4", "data")
+        has(h.volume(f"restore {words} --from daily --yes --as restorer"), NO_POINT, "forbidden", "Restored shop/data")
+        same((h.read("data"), h.restore_of("data")["spec"]), ("3 3", {"backupName": "daily"}))
+
+
+def all_takes_the_selected_claims_and_is_undone(h: Cluster) -> None:
+    shop = shop_of(h)
+    h.use("other", "media", "cache", node="node2")
+    h.back_up("5", "data", "log", "media", "cache")
+    shop.stop("other")
+    h.api().patch("pvc", "media", {"metadata": {"labels": None}}, NAMESPACE)
+    shop.claim("unused")
+    h.api().patch("pvc", "unused", {"metadata": {"labels": SELECTED}}, NAMESPACE)
+    h.write("6", "data", "log", "media", "cache")
+
+    def without_claims(request: Request) -> Reply:
+        reply = h.forward(request)
+        reply.body["status"]["volumes"].update(claims=[], truncated=True)
+        return reply
+
+    h.intercept({f"GET {DAILY}": without_claims})
+    said = h.volume("restore --all --from daily --yes")
+    has(said, "shop/unused is left as it is", "of 3 claims")
+    same((h.read("data", "log", "cache", "media"), "media" in said), ("5 5 5 5 5 5 6 6", False))
+    assert len(h.sent("POST", JOBS)) <= 2 * 4
+    run_undo(h, said)
+    same(h.read("data", "log", "cache", "media"), "6 6 6 6 6 6 6 6")
+    has(run_undo(h, said), "an earlier run of this command has finished it")
+    same(h.read("data", "log", "cache"), "6 6 6 6 6 6")
+    h.api().delete("pvc", "unused", namespace=NAMESPACE)
+
+
+def a_backup_between_two_lists_does_not_part_a_pods_volumes(h: Cluster) -> None:
+    shop_of(h).start("app", "data", "log")
+    done: list[str] = []
+
+    def back_up_before_log(request: Request) -> Reply:
+        if request.json["spec"]["claim"]["name"] == "log" and not done:
+            until(lambda: [job.get("status", {}).get("phase") for job in h.api().list("volumejobs") if job["spec"]["type"] == "List"],
+                  lambda phases: set(phases) == {"Succeeded"})
+            done.append(h.back_up("7", "data", "log", "cache"))
+            shop_of(h).stop("app")
+            h.write("8", "data", "log")
+        return h.forward(request)
+
+    h.intercept({f"POST {JOBS}": back_up_before_log})
+    h.volume("restore --all --from daily --yes")
+    same((len(done), h.read("data", "log")), (1, "7 7 7 7"))
+
+
+def a_resumed_all_keeps_its_points_and_what_can_be_undone(h: Cluster) -> None:
+    shop = shop_of(h)
+    h.write("9", "data", "log", "cache")
+    shop.start("app", "data")
+    h.intercept({f"POST {RESTORES}*": lambda r: failure(500, "lost") if r.json["metadata"]["name"] == "log" else h.forward(r)})
+    has(h.volume("restore --all --from daily --yes", 1), "lost")
+    shop.restore_reaches("cache", "Succeeded")
+    h.back_up("10", "log")
+    h.intercept({})
+    with h.spawn("restore --all --from daily --yes") as process:
+        try:
+            read_until(process, "is using the volume")
+            shop.stop("app")
+            said = process.communicate(timeout=DEADLINE)[0]
+        finally:
+            process.kill()
+    same(([r.json["metadata"]["name"] for r in h.sent("POST", RESTORES)], h.read("data", "log", "cache")), (["log"], "7 7 7 7 7 7"))
+    run_undo(h, said)
+    same(h.read("data", "log", "cache"), "9 9 10 10 9 9")
+
+
+def change_lists(h: Cluster, change: Callable[[Object, Object], None], **routes: Any) -> None:
+    """change(spec, status) of each List job that has succeeded."""
+    def relay(request: Request) -> Reply:
+        reply = h.forward(request)
+        if reply.body.get("status", {}).get("phase") == "Succeeded":
+            change(reply.body["spec"], reply.body["status"])
+        return reply
+    h.intercept({f"GET {JOBS}/*": relay, **routes})
+
+
+def a_failed_list_leaves_out_only_what_may_share_a_pod(h: Cluster) -> None:
+    h.write("11", "data", "log", "cache")
+    change_lists(h, lambda spec, status: status.update(phase="Failed", message="unreadable") if spec["claim"]["name"] == "log" else None)
+    has(h.volume("restore --all --from daily --yes", 1), "shop/log is left as it is: unreadable", "shop/data is left as it is", "2 of 3 claims were not restored")
+    same(h.read("data", "log", "cache"), "11 11 11 11 7 7")
+
+
+def other_clusters_unreadable_files_and_lack_of_space_are_pointed_out(h: Cluster) -> None:
+    def change(spec: Object, status: Object) -> None:
+        status["undoable"] = False
+        for point in status["point"], status["points"][0]:
+            point.update(cluster="copy", incomplete=True)
+        status["points"][1]["cluster"] = "former"
+
+    def with_predecessor(request: Request) -> Reply:
+        reply = h.forward(request)
+        reply.body["status"]["volumes"]["predecessors"] = [{"cluster": "former"}]
+        return reply
+
+    change_lists(h, change, **{f"GET {DAILY}": with_predecessor})
+    same([(p["CLUSTER"], p["FILES"]) for p in h.points("data --from daily")[:3]], [("other", "incomplete"), ("predecessor", "complete"), ("this", "complete")])
+    said = h.volume("restore data --from daily --yes")
+    has(said, "another cluster, with the ID copy", "it is incomplete", "cannot be undone")
+    assert "To undo" not in said, said
+    h.intercept({})
+
+
+def a_deleted_claim_of_a_node_that_is_down_comes_back_elsewhere(h: Cluster) -> None:
+    before = h.points("cache")
+    h.api().delete("pvc", "media", namespace=NAMESPACE)
+    same([p["NODE"] for p in h.points("media")], ["node2"])
+    h.kill("node2")
+    h.api().wait_condition("node", "node2", status="Unknown")
+    has(h.volume("restore --all --from daily --dry-run", 1), "shop/cache is left as it is: node node2 is not ready", "1 of 3 claims would not be restored")
+    same(h.points("cache --node node1"), before)
+    said = h.volume("restore media --from daily --size 20Mi --node node1")
+    has(said, "a new volume gets all files", "on node2")
+    same((h.read("media"), "To undo" in said), ("5 5", False))
+
+
+def run(cluster: Cluster, *steps: Callable[[Cluster], None]) -> int:
+    return int(hosts.run(cluster, [(step.__name__.replace("_", " "), step) for step in steps]))
+
+
+hosts.enter_namespace()
+sys.exit(run(Cluster(1), the_last_release_restores_as_before) | run(
+    Cluster(2, control=1), points_are_listed_for_one_backup_or_all, bad_flags_and_refusals_change_nothing,
+    what_was_shown_is_restored_although_a_backup_follows, a_path_of_a_snapshot_is_restored_and_undone, only_the_same_command_resumes_a_restore,
+    a_user_without_the_right_to_list_restores_as_before, all_takes_the_selected_claims_and_is_undone,
+    a_backup_between_two_lists_does_not_part_a_pods_volumes, a_resumed_all_keeps_its_points_and_what_can_be_undone,
+    a_failed_list_leaves_out_only_what_may_share_a_pod, other_clusters_unreadable_files_and_lack_of_space_are_pointed_out,
+    a_deleted_claim_of_a_node_that_is_down_comes_back_elsewhere))
