@@ -120,8 +120,8 @@ def a_forgotten_restore_is_a_problem(h: hosts.Hosts) -> None:
 def a_failed_restore_is_a_problem(h: hosts.Hosts) -> None:
     shop = shop_of(h)
     until(lambda: capacity(h), lambda size: size > 1000 * MB)  # the node may have measured the disk while it was small
-    said = shop.restore("new", "local", "--size", "1Mi", status=1)
-    assert "lists no backup of that claim" in said and "has no backup of that claim in this repository" in said, said
+    assert "has no backup of that claim in this repository" in shop.restore("new", "local", "--size", "1Mi", status=1)
+    assert "no new pod gets the claim" in shop.restore("new", "local", "--source", "data", "--path", "absent", "--size", "1Mi", status=1)
     until(lambda: shop.keelson("health", status=None), lambda report: "its VolumeRestore has failed" in report)
     h.api().delete("volumerestore", "new", namespace=NAMESPACE)
     h.api().delete("pvc", "new", namespace=NAMESPACE)

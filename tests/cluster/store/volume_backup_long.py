@@ -62,11 +62,14 @@ def the_guide_backs_up_a_worker_and_plain_restic_reads_it(h: hosts.Hosts) -> Non
 
 def the_guide_restores_a_volume_and_a_namespace(h: hosts.Hosts) -> None:
     shop = shop_of(h)
-    shop.run("app", "rm -r /v/a")
+    before = shop.run("app", f"rm -r /v/a && {LIST}")
     shop.stop("app")
-    world["shell"].run(PAGE, "Restore a volume")
-    shop.start("app", "data", node="node2")
-    same(shop.run("app", LIST), world["files"])
+    same(world["shell"].run(PAGE, "Restore a volume", 0).split()[-3:], ["node2", "this", "complete"])
+    for block, files in (1, world["files"]), (2, before):
+        world["shell"].run(PAGE, "Restore a volume", block)
+        shop.start("app", "data", node="node2")
+        same(shop.run("app", LIST), files)
+        shop.stop("app")
     h.api().delete("namespace", NAMESPACE)
     until(lambda: h.api().list("pv"), lambda volumes: not volumes)
     for claim in "data", "log":
@@ -114,7 +117,7 @@ def retention_follows_keep_and_only_changes_are_added(h: hosts.Hosts) -> None:
     shop.stop("old")
     assert "does not have spec.path" in shop.restore("old", "local", "--source", "copy", "--path", "absent", status=1)
     for _ in range(2):  # the second command finds a bound claim, which is still empty
-        assert "no new pod gets the claim" in shop.restore("empty", "local", "--size", "1Mi", "--node", "node1", status=1)
+        assert "no new pod gets the claim" in shop.restore("empty", "local", "--source", "copy", "--path", "absent", "--size", "1Mi", "--node", "node1", status=1)
     h.api().delete("volumerestore", "empty", namespace=NAMESPACE)
     h.api().delete("pvc", "old", "empty", namespace=NAMESPACE)
 
