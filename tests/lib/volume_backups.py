@@ -81,6 +81,10 @@ class Shop:
             until(lambda: self.entry(backup, claim), lambda c: c.get("time") == at, **options)
         return at
 
+    def verified(self, backup: str) -> None:
+        """Waits until expired snapshots are deleted and the repositories verified, after the last run."""
+        until(lambda: self.status(backup)["volumes"], lambda v: v.get("repositories") and all(r.get("time") == v["time"] for r in v["repositories"]))
+
     def restore_reaches(self, claim: str, phase: str, message: str = "") -> None:
         until(lambda: self.api.get("volumerestore", claim, NAMESPACE).get("status", {}),
               lambda s: s.get("phase") == phase and message in s.get("message", ""))
@@ -105,9 +109,9 @@ class Shop:
                               env={"PATH": os.environ["PATH"], "RESTIC_PASSWORD": secret["password"]}).stdout
 
     def snapshots(self, target: Path, claim: str, node: str = "node1") -> list[str]:
-        """The tags of each but `backup`, `volume` and `retry`, sorted."""
+        """The tags of each but `attempt`, `backup`, `commits`, `volume` and `retry`, sorted."""
         found = json.loads(self.restic(target, "snapshots", "--json", "--no-lock", "--path", f"/volumes/{NAMESPACE}/{claim}", node=node))
-        return sorted(" ".join(tag for tag in sorted(s["tags"]) if not tag.startswith(("backup=", "volume=", "retry"))) for s in found)
+        return sorted(" ".join(tag for tag in sorted(s["tags"]) if not tag.startswith(("attempt=", "backup=", "commits=", "volume=", "retry"))) for s in found)
 
 
 def shop_of(h: hosts.Hosts) -> Shop:

@@ -110,6 +110,7 @@ def retention_follows_keep_and_only_changes_are_added(h: hosts.Hosts) -> None:
         shop.run("reader", f"echo {version} >/v/version")
         times.append(shop.back_up("local", "copy"))
     assert shop.entry("local", "copy")["addedBytes"] < 100_000 < shop.entry("local", "copy")["sizeBytes"], shop.entry("local", "copy")
+    shop.verified("local")
     same([tags.split("time=")[1] for tags in shop.snapshots(TARGET, "copy")], times[1:])
     shop.restore("old", "local", "--source", "shop/copy", "--size", "30Mi", "--node", "node1", "--time", times[1])
     shop.start("old", "old")
@@ -145,6 +146,7 @@ def restic_is_confined_and_a_killed_run_leaves_no_lock(h: hosts.Hosts) -> None:
 
 def a_full_target_and_a_wrong_password_harm_no_backup(h: hosts.Hosts) -> None:
     shop = shop_of(h)
+    shop.verified("local")
     before, secret = shop.snapshots(TARGET, "copy"), shop.secret()
     (TARGET / "filler").write_bytes(bytes(shutil.disk_usage(TARGET).free - (1 << 20)))
     shop.run("reader", "head -c 5000000 /dev/urandom >/v/large")
@@ -191,6 +193,7 @@ def a_restored_cluster_gets_its_data_and_prunes_only_its_own(h: hosts.Hosts) -> 
     same(retry(lambda: shop.run("reader", LIST)), files)
     shop.back_up("daily", "copy")
     at = shop.back_up("daily", "copy")
+    shop.verified("daily")
     same(shop.snapshots(TARGET, "copy"), sorted([*before, f"cluster={shop.status('daily')['volumes']['cluster']} time={at}"]))
 
 

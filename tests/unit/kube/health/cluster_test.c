@@ -11,6 +11,9 @@
 #define BACKUP(day, status) \
     "{spec: {schedule: x}, status: {files: [{time: " JUNE(day) "}], " status "}}"
 #define CLAIM(fields) BACKUP("14", "volumes: {claims: [{" fields "}]}")
+#define SELECTING(phase)                                                  \
+    "{spec: {volumes: {namespaces: [a]}}, status: {files: [{time: " JUNE( \
+        "14") "}], volumes: {claims: [{phase: " phase "}]}}}"
 #define WRITING(day)                                                                              \
     "{spec: {schedule: '@daily'}, status: {phase: Writing, time: " JUNE(day) ", nextTime: " JUNE( \
         "16") ", files: [{time: " JUNE(day) "}]}}"
@@ -63,9 +66,22 @@ static void findings_begin_at_the_thresholds_of_the_manual(void **state)
          "Volume backup overdue", ""},
         {HEALTH_BACKUPS, CLAIM("phase: Succeeded, message: x"), "", "Volume backup warning"},
         {HEALTH_BACKUPS, CLAIM("phase: Skipped, message: x"), "", ""},
-        {HEALTH_BACKUPS, CLAIM("message: '" VOLUME_BACKUP_RESTORE_FAILED_MESSAGE "'"),
+        {HEALTH_BACKUPS,
+         CLAIM("node: a, time: " JUNE("13") ", message: '" VOLUME_BACKUP_RESTORE_FAILED_MESSAGE
+                                            "'"),
          "Volume backup skipped", ""},
-        {HEALTH_BACKUPS, CLAIM("reason: RestoreFailed, message: x"), "Volume backup skipped", ""},
+        {HEALTH_BACKUPS, BACKUP("14", "volumes: {repositories: [{phase: Succeeded}]}"), "", ""},
+        {HEALTH_BACKUPS, BACKUP("14", "volumes: {repositories: [{phase: Failed}]}"),
+         "Verification failed", ""},
+        {HEALTH_BACKUPS, BACKUP("14", "volumes: {repositories: [{phase: Pending, damaged: true}]}"),
+         "Repository damaged", ""},
+        {HEALTH_BACKUPS, SELECTING("Removed"), "", "No claim selected"},
+        {HEALTH_BACKUPS, SELECTING("Waiting"), "", ""},
+        {HEALTH_VOLUME_RESTORES, "status: {phase: Failed}", "Volume restore failed", ""},
+        {HEALTH_VOLUME_RESTORES, "status: {phase: Succeeded, reason: OlderBackup}",
+         "Other backup restored", ""},
+        {HEALTH_VOLUME_RESTORES, "status: {phase: Succeeded}", "", ""},
+        {HEALTH_VOLUME_RESTORES, "status: {phase: Pending}", "", ""},
         {HEALTH_BACKUPS, CLAIM("phase: Skipped, reason: AwaitingRestore, message: x"), "", ""},
         {HEALTH_BACKUPS,
          CLAIM(
@@ -99,6 +115,8 @@ static void the_excess_is_counted(void **state)
     const struct health_report r = assess(HEALTH_DEPLOYMENTS, "spec: {replicas: 1}", 53, 0);
     expect_text(json_path_cstr(json_at(r.notes, 50), "message"), "3 more workloads");
     assert_int_equal(assess(HEALTH_NODES, "{}", 5, 2).omitted, 3);
+    assert_int_equal(
+        json_count(assess(HEALTH_VOLUME_RESTORES, "status: {phase: Failed}", 99, 0).problems), 21);
 }
 
 static const struct json *notes_on_node_b(const char *member)
