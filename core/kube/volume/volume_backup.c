@@ -1,10 +1,8 @@
 /* See volume_backup.h. */
 #include "kube/volume/volume_backup.h"
 
-#include "lib/codec/cron.h"
 #include "lib/codec/selector.h"
 #include "lib/codec/time.h"
-#include "lib/port/zone_dir.h"
 
 bool volume_backup_has_phase(const struct json *status, const char *phase)
 {
@@ -39,13 +37,14 @@ const struct json *volume_backup_entry(const struct json *backup, struct str ns,
 
 /* The files of 0.4.0 do not name their Backup. It is one that had a run due, and had not begun with
  * that run's volumes. 0: this one had none. */
-static int64_t unstarted_run_ms(struct arena *a, const struct json *backup, int64_t file_ms)
+static int64_t unstarted_run_ms(struct arena *a, const struct json *backup, int64_t file_ms,
+                                const struct zone_files *zones)
 {
     const struct str schedule = json_path_str(backup, "spec.schedule");
     int64_t due_us = 1000 * time_text_ms(json_path_str(backup, "metadata.creationTimestamp"), 0);
     struct cron cron;
     if (json_path_bool(backup, "spec.suspend", false) ||
-        (schedule.n && (cron_parse(schedule, &zone_dir, a, &cron, NULL) < 0 ||
+        (schedule.n && (cron_parse(schedule, zones, a, &cron, NULL) < 0 ||
                         cron_last(&cron, due_us, file_ms * 1000, NULL, &due_us) < 0)))
         return 0;
     const int64_t started_ms = time_text_ms(json_path_str(backup, "status.volumes.time"), 0);
@@ -53,7 +52,8 @@ static int64_t unstarted_run_ms(struct arena *a, const struct json *backup, int6
 }
 
 struct json *volume_backup_predecessor(struct arena *a, const struct json *backup,
-                                       struct str file_time, struct str run)
+                                       struct str file_time, struct str run,
+                                       const struct zone_files *zones)
 {
     struct json *predecessor = json_new(a, JSON_OBJECT);
     const int64_t file_ms = time_text_ms(file_time, 0);
@@ -68,7 +68,7 @@ struct json *volume_backup_predecessor(struct arena *a, const struct json *backu
         }
         return predecessor;
     }
-    const int64_t due_ms = unstarted_run_ms(a, backup, file_ms);
+    const int64_t due_ms = unstarted_run_ms(a, backup, file_ms, zones);
     char due[TIME_TEXT];
     time_format(due_ms * 1000, due);
     if (due_ms)

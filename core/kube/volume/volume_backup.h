@@ -3,6 +3,7 @@
 #ifndef STORAGE_VOLUME_BACKUP_H
 #define STORAGE_VOLUME_BACKUP_H
 
+#include "lib/codec/cron.h"
 #include "lib/codec/json.h"
 
 /* Annotation of a claim whose VolumeRestore has not succeeded: no pod or backup gets it. */
@@ -37,7 +38,8 @@ const struct json *volume_backup_entry(const struct json *backup, struct str ns,
 /* The element of status.volumes.predecessors that a Backup of a restored file gets. file_time: when
  * the file was written. run: the value of BACKUP_RESTORED_RUN_KEY. Either may be empty. */
 struct json *volume_backup_predecessor(struct arena *a, const struct json *backup,
-                                       struct str file_time, struct str run);
+                                       struct str file_time, struct str run,
+                                       const struct zone_files *zones);
 /* Of two Backups of a restored cluster that select a volume: whether the first is the one to
  * restore it from. */
 bool volume_backup_is_preferred(const struct json *backup, const struct json *other);

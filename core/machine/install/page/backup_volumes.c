@@ -59,7 +59,8 @@ static const struct json *summarize(const struct backup_volumes *b, const struct
         json_set_path(a, summary, paths[i], json_new_str(a, json_path_str(backup, paths[i])));
     json_append(a,
                 json_set_path(a, summary, "status.volumes.predecessors", json_new(a, JSON_ARRAY)),
-                volume_backup_predecessor(a, backup, str_of(b->time), str_of(b->run)));
+                volume_backup_predecessor(a, backup, str_of(b->time), str_of(b->run),
+                                          &(struct zone_files){0}));
     return summary;
 }
 

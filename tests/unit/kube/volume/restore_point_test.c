@@ -77,8 +77,8 @@ static const struct json *restored(const char *name, const char *spec, const cha
         "{metadata: {name: %s, creationTimestamp: '2030-06-01T12:00:00Z'}, spec: {%s}, status: "
         "{volumes: {cluster: a, time: '%s'}}}",
         name, spec, last_run));
-    struct json *predecessor =
-        volume_backup_predecessor(&arena, backup, STR("2030-06-05T03:00:02Z"), str_of(run));
+    struct json *predecessor = volume_backup_predecessor(
+        &arena, backup, STR("2030-06-05T03:00:02Z"), str_of(run), &(struct zone_files){0});
     json_append(&arena, json_array_at(&arena, json_path(backup, "status.volumes"), "predecessors"),
                 predecessor);
     return backup;
