@@ -130,7 +130,7 @@ static bool has_data(const struct json *volume)
     return volume_pass_node_of(volume).n && storage_annotation(volume, STORAGE_LOCAL_MADE).n;
 }
 
-/* After a failed check, the backup is tried, so that its failure tells the owner why. */
+/* After a failed check the data may still be there, so the backup is tried. */
 static void find_obstacle(struct volume_claim *c, const struct json *restore,
                           const struct json *check)
 {
@@ -148,6 +148,7 @@ static void find_obstacle(struct volume_claim *c, const struct json *restore,
     } else if (!has_data(c->volume)) {
         c->skipped = "no pod has used it yet";
     }
+    c->check_failure = json_path_str(check, "status.message");
 }
 
 struct str volume_job_last_run(const struct json *job)

@@ -93,7 +93,10 @@ static void describe_usable(struct arena *a, struct json *entry, const struct vo
     const struct str volume = json_path_str(c->volume, "metadata.name");
     if (c->has_job)
         take_phase(a, entry, c->job);
-    else if (view->is_new || !str_eq(volume, json_path_str(c->entry, "volumeName")))
+    else if (c->check_failure.n && !c->is_due)
+        set_phase(a, entry, "Failed", c->check_failure, STR(""));
+    else if (view->is_new || !str_eq(volume, json_path_str(c->entry, "volumeName")) ||
+             (volume_backup_has_phase(entry, "Failed") && !json_get(entry, "dueTime")))
         set_phase(a, entry, "Waiting", STR(""), STR(""));
     if (c->is_due && !json_get(entry, "dueTime"))
         set_phase(a, entry, "Pending", STR(""), view->run);

@@ -120,6 +120,7 @@ struct volume_claim {
     const struct json *volume; /* or NULL */
     const char *skipped;       /* why a selected one cannot be backed up now, or NULL */
     const char *reason;        /* of that, or NULL */
+    struct str check_failure;  /* why its Check job has failed, or "" */
     const struct json *entry;  /* in the stored status, or NULL */
     struct json *job;          /* or NULL */
     bool has_job;              /* that job is valid */
