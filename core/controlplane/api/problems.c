@@ -6,6 +6,7 @@
 #include "lib/base/share.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/utf8.h"
+#include "lib/loop/failure_reporter.h"
 
 enum { MAX_FAULTS = 1024, MESSAGE_BYTES = 700, ESCAPED_BYTES = 8 * MESSAGE_BYTES };
 
@@ -19,23 +20,35 @@ struct fault {
 
 struct problems {
     struct map by_key;
-    struct list by_severity[API_PROBLEM + 1]; /* oldest first */
+    struct list by_severity[API_SEVERITIES]; /* oldest first */
     uint64_t changes, rewordings;
 };
+
+static void report_reconcile(void *api, const char *id, bool namespaced, const char *message)
+{
+    if (message)
+        api_problem_set(api, id, namespaced ? API_NAMESPACE_RECONCILE : API_RECONCILE, "%s",
+                        message);
+    else
+        api_problem_clear(api, id);
+}
 
 int api_problems_new(struct api *api)
 {
     struct problems *p = mem_zalloc(sizeof *p);
     if (!p)
         return -E_NOMEM;
-    list_init(&p->by_severity[API_WARNING]);
-    list_init(&p->by_severity[API_PROBLEM]);
+    for (size_t i = 0; i < API_SEVERITIES; i++)
+        list_init(&p->by_severity[i]);
     api->problems = p;
+    *loop_failure_reporter(api->loop) = (struct failure_reporter){report_reconcile, api};
     return 0;
 }
 
 void api_problems_free(struct api *api)
 {
+    if (api->problems && loop_failure_reporter(api->loop)->ctx == api)
+        *loop_failure_reporter(api->loop) = (struct failure_reporter){0};
     if (api->problems)
         map_done(&api->problems->by_key, mem_free);
     mem_free(api->problems);
@@ -148,25 +161,36 @@ static bool take_room(const char *message, size_t *room_bytes)
     return true;
 }
 
+static void list_faults(const struct problems *p, enum api_severity severity, struct arena *a,
+                        size_t *room_bytes, struct json *lines)
+{
+    const struct fault *f;
+    size_t omitted = 0;
+    char last[100];
+    LIST_EACH (f, &p->by_severity[severity], link) {
+        if (!omitted && take_room(f->message, room_bytes))
+            json_append(a, lines, json_new_cstr(a, f->message));
+        else
+            omitted++;
+    }
+    if (!omitted || !lines)
+        return;
+    STR_MUST_FORMAT(last, sizeof last, "%s%s not shown: %zu%s; see the member's log",
+                    severity >= API_RECONCILE ? "failing " : "", lines->key.p, omitted,
+                    p->by_key.count == MAX_FAULTS ? " or more" : "");
+    json_append(a, lines, json_new_cstr(a, last));
+}
+
 void api_problems_list(struct api *api, struct arena *a, size_t max_bytes, struct json *report)
 {
-    static const char *const names[] = {[API_WARNING] = "warnings", [API_PROBLEM] = "problems"};
-    struct problems *p = api->problems;
-    for (int severity = API_PROBLEM; severity >= API_WARNING; severity--) {
-        struct json *lines = json_array_at(a, report, names[severity]);
-        struct fault *f;
-        size_t omitted = 0;
-        char last[100];
-        LIST_EACH (f, &p->by_severity[severity], link) {
-            if (!omitted && take_room(f->message, &max_bytes))
-                json_append(a, lines, json_new_cstr(a, f->message));
-            else
-                omitted++;
-        }
-        if (!omitted)
-            continue;
-        STR_MUST_FORMAT(last, sizeof last, "%s not shown: %zu%s; see the member's log",
-                        names[severity], omitted, p->by_key.count == MAX_FAULTS ? " or more" : "");
-        json_append(a, lines, json_new_cstr(a, last));
-    }
+    const struct problems *p = api->problems;
+    struct json *problems = json_array_at(a, report, "problems");
+    struct json *warnings = json_array_at(a, report, "warnings");
+    struct json *reconciles = json_array_at(a, report, "reconciles");
+    list_faults(p, API_PROBLEM, a, &max_bytes, problems);
+    list_faults(p, API_RECONCILE, a, &max_bytes, reconciles);
+    list_faults(p, API_WARNING, a, &max_bytes, warnings);
+    list_faults(p, API_NAMESPACE_RECONCILE, a, &max_bytes, reconciles);
+    if (!json_count(reconciles))
+        json_remove(report, "reconciles");
 }

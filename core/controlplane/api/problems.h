@@ -17,6 +17,11 @@ struct json;
 enum api_severity {
     API_WARNING, /* `keelson health` prints it, and the cluster counts as healthy */
     API_PROBLEM, /* the cluster is not healthy */
+    /* Problems too, from lib/loop/failure_reporter.h. A tenant can cause them, so they are listed
+     * apart, and take no room from other problems. */
+    API_RECONCILE,
+    API_NAMESPACE_RECONCILE,
+    API_SEVERITIES,
 };
 
 /* Adds or replaces the message of `key`, which is copied. The message names the place and the
@@ -41,8 +46,8 @@ int api_problems_new(struct api *api) MUST_CHECK;
 void api_problems_free(struct api *api);
 void api_problems_tick(struct api *api);
 struct api_problem_state api_problems_state(const struct api *api);
-/* Adds the arrays "problems" and "warnings", with as many messages as fit in max_bytes of JSON.
- * An incomplete array ends with a line that counts the rest. */
+/* Adds the arrays "problems", "warnings" and, unless it is empty, "reconciles", with as many
+ * messages as fit in max_bytes of JSON. A line counts those of a severity that do not. */
 void api_problems_list(struct api *api, struct arena *a, size_t max_bytes, struct json *report);
 
 #endif

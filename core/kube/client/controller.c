@@ -10,6 +10,7 @@
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "kube/client/cache_int.h"
+#include "kube/client/failing_keys.h"
 #include "kube/client/not_found.h"
 #include "kube/client/plan_int.h"
 #include "kube/client/queue_metrics.h"
@@ -50,6 +51,8 @@ struct run {
     struct key_state *state;
     unsigned in_flight;
     int rc;
+    char resource[FAILING_RESOURCE_BYTES]; /* of the object that the key names, or "" */
+    char error[FAILING_ERROR_BYTES];       /* the first that health should know of, or "" */
     char *key;
     struct list link;
 };
@@ -69,6 +72,7 @@ struct controller {
     struct event_recorder *events;
     struct map states; /* key -> struct key_state, only while it has pending writes */
     struct map failures; /* key -> struct failure */
+    struct failing_keys failing;
     struct list runs;
     const struct cache *awaited[MAX_AWAITED];
     size_t awaited_count;
@@ -173,6 +177,12 @@ static void run_finish(struct run *r)
     struct controller *c = r->controller;
     if (r->rc == 0)
         mem_free(map_remove(&c->failures, str_of(r->key)));
+    else if (r->plan.on_failure)
+        r->plan.on_failure(c->ctx, r->key);
+    if (r->error[0])
+        failing_keys_add(&c->failing, r->key, r->resource, r->error);
+    else
+        failing_keys_remove(&c->failing, r->key);
     for (const struct plan_event *e = r->plan.first_event; e; e = e->next)
         if (r->rc == 0 || (e->always && !r->arena.failed))
             event_record(c->events, &e->event);
@@ -184,12 +194,20 @@ static void run_finish(struct run *r)
 
 static void perform(struct run *r);
 
-/* What has not been sent is not sent any more. */
-static void fail(struct run *r, int rc)
+/* status: of the response, or 0. A write that the API refuses says nothing about the others up to
+ * the next barrier, which may be for other namespaces. Were they dropped, they would never be sent. */
+static void fail(struct run *r, int rc, int status)
 {
     if (r->rc == 0)
         r->rc = rc;
-    r->next = NULL;
+    if (status == 0 || status == 429 || status == 503 || status == 504)
+        r->next = NULL;
+}
+
+static void note_error(struct run *r, const struct plan_write *w, const char *message)
+{
+    if (!r->error[0])
+        str_shorten_format(r->error, sizeof r->error, "%s %s: %s", w->method, w->path, message);
 }
 
 static bool tolerated(const struct plan_write *w, int rc)
@@ -261,6 +279,12 @@ static bool was_stale(const struct plan_write *w, const struct client_reply *rep
     return reply->rc == -E_CONFLICT || (was_read && client_object_not_found(reply));
 }
 
+/* By a quota, a policy, validation or another object of that name; not by a failure of the server. */
+static bool is_refusal(const struct client_reply *reply)
+{
+    return (reply->status / 100 == 4 && reply->status != 429) || reply->status == 507;
+}
+
 static void on_written(void *ctx, const struct client_reply *reply)
 {
     struct sent *s = ctx;
@@ -276,7 +300,9 @@ static void on_written(void *ctx, const struct client_reply *reply)
         if (w->seen)
             remember(r, w, w->uid ? 0 : revision_of(reply->body));
     } else if (!tolerated(w, reply->rc)) {
-        bool expected = was_stale(w, reply) || namespace_terminates(reply);
+        bool terminates = namespace_terminates(reply), expected = terminates || was_stale(w, reply);
+        if (!terminates && !(w->may_be_refused && is_refusal(reply)))
+            note_error(r, w, reply->message);
         if (!expected)
             log_warn("%s %s: %s %s: %s", r->controller->name, r->key, w->method, w->path,
                      reply->message);
@@ -285,7 +311,7 @@ static void on_written(void *ctx, const struct client_reply *reply)
             if (w->failed_event || rejected(reply))
                 record_failure(r->controller, w->failed_event ? w->failed_event : r->plan.failed_event, reply->message);
         }
-        fail(r, reply->rc);
+        fail(r, reply->rc, reply->status);
     }
     if (r->in_flight == 0)
         perform(r);
@@ -318,11 +344,15 @@ static void perform(struct run *r)
         struct plan_write *w = r->next;
         if ((w->after_barrier || bytes >= BATCH_BYTES) && r->in_flight)
             return;
+        if (w->after_barrier && r->rc < 0)
+            break;
         bytes += w->body.n;
         r->next = w->next;
         int rc = send_write(r, w);
-        if (rc < 0 && !tolerated(w, rc))
-            fail(r, rc);
+        if (rc < 0 && !tolerated(w, rc)) {
+            note_error(r, w, err_text(rc));
+            fail(r, rc, 0);
+        }
     }
     if (r->in_flight == 0)
         run_finish(r);
@@ -350,6 +380,14 @@ static struct activity activity_of(const struct controller *c, const char *key)
     return a;
 }
 
+/* Known once the reconcile has read the object that its key names. */
+static const char *resource_read(struct loop *loop)
+{
+    const struct activity *a = activity_current(loop);
+    const char *slash = a && !a->guessed && a->resource ? strrchr(a->resource, '/') : NULL;
+    return slash ? slash + 1 : "";
+}
+
 static void work(void *ctx, const char *key)
 {
     struct controller *c = ctx;
@@ -367,6 +405,7 @@ static void work(void *ctx, const char *key)
     const struct activity activity = activity_of(c, key);
     ACTIVITY_AS(c->client->loop, &activity);
     if (!activity_allowed(c->client->loop)) {
+        failing_keys_remove(&c->failing, key); /* the quarantine reports it */
         queue_done(c->queue, key, 0);
         return;
     }
@@ -389,6 +428,7 @@ static void work(void *ctx, const char *key)
         r->plan.failure = arena_strdup(&r->arena, f->message);
     }
     r->rc = c->reconcile(c->ctx, r->key, &r->arena, &r->plan, &err);
+    str_shorten(r->resource, sizeof r->resource, str_of(resource_read(c->client->loop)));
     if (r->rc == 0 && (r->plan.failed || r->arena.failed))
         r->rc = -E_NOMEM;
     if (r->rc == -E_NOMEM && !err.code)
@@ -396,6 +436,7 @@ static void work(void *ctx, const char *key)
     if (r->rc < 0) {
         const char *cause = err.code ? err.text : err_text(r->rc);
         log_warn("%s %s: %s", c->name, r->key, cause);
+        str_shorten(r->error, sizeof r->error, str_of(cause));
         record_failure(c, r->plan.failed_event, cause);
     }
     r->next = r->rc == 0 ? r->plan.first : NULL;
@@ -422,6 +463,7 @@ int controller_new(const struct controller_options *o, struct controller **ret_c
         controller_free(c);
         return rc;
     }
+    failing_keys_init(&c->failing, o->client->loop, c->queue, c->name);
     *ret_controller = c;
     return 0;
 }
@@ -441,6 +483,7 @@ void controller_free(struct controller *c)
         }
         run_free(r);
     }
+    failing_keys_done(&c->failing);
     queue_free(c->queue);
     event_recorder_free(c->events);
     map_done(&c->states, state_free);

@@ -3,10 +3,10 @@
  *
  * reconcile is a decision, not an act: it reads caches and adds the writes that it wants to a
  * plan. The controller performs the plan in order (independent writes of one batch side by side)
- * and stops at the first failure; a conflict or any other failure brings the key back with
- * back-off. A key is not reconciled again before the caches show the key's own last writes, so no
- * reconcile acts on a state older than its own doing. (Upstream needs "expectations" for that; one
- * revision for the whole store makes it exact.)
+ * and after a failure stops at the next barrier. The key then comes back with back-off, and is
+ * reported if it keeps failing (failing_keys.h). A key is not reconciled again before the caches
+ * show the key's own last writes, so no reconcile acts on a state older than its own doing.
+ * (Upstream needs "expectations" for that; one revision for the whole store makes it exact.)
  */
 #ifndef CLIENT_CONTROLLER_H
 #define CLIENT_CONTROLLER_H

@@ -14,7 +14,7 @@ struct plan_write { /* in the reconcile's arena */
     struct str body;
     const struct cache *seen;
     unsigned tolerate;
-    bool after_barrier;
+    bool after_barrier, may_be_refused;
     const char *uid, *namespace, *name; /* delete: what must vanish */
     struct sent *sent;                  /* while under way */
     /* Recorded when this write has succeeded or failed; the latter's message is a prefix. */
@@ -32,6 +32,7 @@ struct plan {
     struct plan_write *first, *last;
     struct plan_event *first_event, *last_event; /* recorded when all writes have succeeded */
     const struct plan_event *failed_event;       /* see plan_report_failures */
+    void (*on_failure)(void *ctx, const char *key);
     bool failed, barrier;
     int64_t requeue_ms;
     int64_t now_ns;

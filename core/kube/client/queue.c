@@ -7,6 +7,7 @@
 #include "lib/base/assert.h"
 #include "lib/base/map.h"
 #include "lib/base/mem.h"
+#include "kube/client/queue_key.h"
 #include "kube/client/queue_metrics.h"
 #include "lib/loop/background.h"
 
@@ -117,7 +118,7 @@ int queue_new(struct loop *l, unsigned workers, void (*work)(void *ctx, const ch
     return 0;
 }
 
-static struct str namespace_of(const char *key)
+struct str queue_key_namespace(const char *key)
 {
     const char *end = strrchr(key, '/'), *start = end;
     while (start && start > key && start[-1] != '/')
@@ -127,10 +128,10 @@ static struct str namespace_of(const char *key)
 
 static struct group *group_join(struct queue *q, const char *key)
 {
-    struct group *g = map_get(&q->groups, namespace_of(key));
+    struct group *g = map_get(&q->groups, queue_key_namespace(key));
     if (!g) {
         g = mem_zalloc(sizeof *g);
-        if (!g || map_set(&q->groups, namespace_of(key), g, NULL) < 0) {
+        if (!g || map_set(&q->groups, queue_key_namespace(key), g, NULL) < 0) {
             mem_free(g);
             return NULL;
         }
@@ -147,7 +148,7 @@ static void item_free(struct item *it)
     list_remove(&it->ready);
     if (it->group && --it->group->items == 0) {
         list_remove(&it->group->turn);
-        mem_free(map_remove(&it->queue->groups, namespace_of(it->key)));
+        mem_free(map_remove(&it->queue->groups, queue_key_namespace(it->key)));
     }
     mem_free(it);
 }

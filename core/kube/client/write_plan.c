@@ -1,6 +1,7 @@
 /* The writes that one reconcile asks for. See controller.h. */
 #include "lib/base/limits.h"
 #include "kube/client/plan_int.h"
+#include "kube/client/plan_outcome.h"
 #include "lib/codec/time.h"
 
 void plan_init(struct plan *p, struct arena *a, int64_t now_ns)
@@ -97,6 +98,17 @@ void plan_requeue(struct plan *p, int64_t delay_ms)
 void plan_barrier(struct plan *p)
 {
     p->barrier = true;
+}
+
+void plan_may_be_refused(struct plan *p)
+{
+    if (p->last)
+        p->last->may_be_refused = true;
+}
+
+void plan_on_failure(struct plan *p, void (*fn)(void *ctx, const char *key))
+{
+    p->on_failure = fn;
 }
 
 struct arena *plan_arena(struct plan *p)

@@ -266,15 +266,22 @@ void health_cluster_add(struct health_cluster *c, enum health_kind_id kind,
         add_workload(c, kind, object);
 }
 
+/* Failing reconciles have a reason of their own, so that a notifier does not take the control
+ * plane's next problem for a change of their alert. */
+static struct health_finding finding_of_lines(struct str list)
+{
+    if (str_is(list, "reconciles"))
+        return about(HEALTH_MEMBERS, NULL, true, "Reconcile failing", NULL);
+    return about(HEALTH_MEMBERS, NULL, str_is(list, "problems"), "Control plane", NULL);
+}
+
 void health_cluster_add_reports(struct health_cluster *c, const struct json *list)
 {
     for (const struct json *r = json_first(json_get(list, "items")); r; r = r->next)
         for (const struct json *lines = json_first(r); lines; lines = lines->next)
             for (const struct json *line = json_first(lines); line; line = line->next)
-                health_report_add(&c->report,
-                                  about(HEALTH_MEMBERS, NULL, str_is(lines->key, "problems"),
-                                        "Control plane", NULL),
-                                  "member %s: %s", json_path_cstr(r, "member"), json_cstr(line));
+                health_report_add(&c->report, finding_of_lines(lines->key), "member %s: %s",
+                                  json_path_cstr(r, "member"), json_cstr(line));
 }
 
 unsigned health_cluster_spare_members(const struct health_cluster *c)

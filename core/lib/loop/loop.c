@@ -16,6 +16,7 @@
 #include "lib/loop/activity.h"
 #include "lib/loop/background.h"
 #include "lib/loop/busy_time.h"
+#include "lib/loop/failure_reporter.h"
 
 enum { EVENTS = 64, HEAP_FIRST = 32, TASKS_A_TURN = 4096 };
 enum { MIN_SLICE_NS = 5 * 1000 * 1000, MAX_SLICE_NS = 10 * 1000 * 1000 };
@@ -38,6 +39,7 @@ struct loop {
     int event_count, event_at;
     struct loop_timer *overflow; /* a timer that found no room in the heap: fires next turn */
     struct activities activities;
+    struct failure_reporter failure_reporter;
 };
 
 static void refresh(struct loop *l)
@@ -86,6 +88,11 @@ int64_t loop_now_ms(const struct loop *l)
 int64_t loop_realtime_ns(struct loop *l)
 {
     return l->poll.ops->realtime_ns(l->poll.ctx);
+}
+
+struct failure_reporter *loop_failure_reporter(struct loop *l)
+{
+    return &l->failure_reporter;
 }
 
 struct activities *loop_activities(struct loop *l)

@@ -61,6 +61,24 @@ def stopped_shim(h: Observed) -> None:
     h.wait_healthy()
 
 
+# ---- controllers ----
+
+def refused_write(h: Observed) -> None:
+    """The problem ends with its object, and with its cause."""
+    group = "admissionregistration.k8s.io/v1"
+    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["endpoints"]}
+    pods.apply(h, pods.thing("ValidatingAdmissionPolicy", "deny", group, spec={
+        "matchConstraints": {"resourceRules": [rule]}, "validations": [{"expression": "false", "message": "not here"}]}),
+        pods.thing("ValidatingAdmissionPolicyBinding", "deny", group, spec={"policyName": "deny", "validationActions": ["Deny"]}))
+    until(lambda: h.api().request("POST", "/api/v1/namespaces/default/endpoints?dryRun=All", '{"metadata":{"name":"x"}}')[0], (422).__eq__)
+    pods.apply(h, *(pods.thing("Service", name, spec={"selector": {"app": name}, "ports": [{"port": 80}]}) for name in "ab"))
+    h.wait_finding("Problem: member node1: the controller endpoints keeps failing on services default/. and 1 more: POST .*not here")
+    h.api().delete("service", "a")
+    h.wait_finding("Problem: .* on services default/b: POST")
+    h.api().delete("validatingadmissionpolicybinding", "deny")
+    h.wait_healthy()
+
+
 # ---- paths ----
 
 def firewall(hook: str, rule: str, family: str = "inet") -> str:
@@ -255,6 +273,7 @@ FAULTS = [
             prepare=lambda h: h.host("node1").options.extend(["--rescue-listen", "0.0.0.0:10270"])),
     Case("a stopped init is named", stopped_init),
     Case("a stopped shim heals", stopped_shim, nodes=1),
+    Case("a reconcile that keeps failing is named", refused_write, nodes=1, in_sample=True),
 
     blocked("a default of DROP in INPUT", "node2", UFW, "dns", "cluster DNS.*firewall.*INPUT", in_sample=True),
     blocked("a default of DROP in FORWARD", "node2", "iptables -P FORWARD DROP", "peers", "FORWARD"),

@@ -46,6 +46,20 @@ def deny_all(h: Observed) -> None:
                                  metadata={"name": "deny", "namespace": namespace["metadata"]["name"]}))
 
 
+def exceed_quota(h: Observed) -> None:
+    """Each workload reports that itself."""
+    pods.apply(h, pods.thing("ResourceQuota", "none", spec={"hard": {"pods": "0", "persistentvolumeclaims": "0"}}))
+    until(lambda: h.api().get("resourcequota", "none")["status"]["used"])
+    template = {"metadata": {"labels": {"app": "a"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
+    spec = {"selector": {"matchLabels": {"app": "a"}}, "template": template}
+    claim = {"metadata": {"name": "data"}, "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}}}
+    pods.apply(h, pods.thing("Deployment", "web", "apps/v1", spec=spec), pods.thing("DaemonSet", "agent", "apps/v1", spec=spec),
+               pods.thing("StatefulSet", "db", "apps/v1", spec={**spec, "volumeClaimTemplates": [claim]}),
+               pods.thing("Job", "once", "batch/v1", spec={"template": {"spec": {**template["spec"], "restartPolicy": "Never"}}}))
+    for name in "agent", "db", "once":
+        pods.wait_event(h, name, "exceeded quota")
+
+
 def install_plugins(h: Observed) -> None:
     chain = {"cniVersion": "1.0.0", "name": "own", "plugins": [{
         "type": "ptp", "capabilities": {"ipRanges": True}, "ipam": {"type": "host-local", "routes": [{"dst": "0.0.0.0/0"}]}}]}
@@ -156,6 +170,7 @@ HARMLESS = [
     state("a disabled service proxy", config="disable: [service-proxy]\n", paths=("peers",)),
     state("a CNI plugin", config="network: {cni: true}\n", prepare=install_plugins, measured=False),
     state("a NetworkPolicy that denies everything", deny_all, config=DUAL_STACK, in_sample=True),
+    state("a quota that refuses pods and claims", exceed_quota, nodes=1),
     state("the UDP tunnel", config=UDP),
     state("a change of the tunnel", change_tunnel, config=VXLAN),
     Case("a new tunnel port passes its trials", change_tunnel_port, UDP),

@@ -13,6 +13,7 @@
 #define PREFIX     "!problems/"
 #define PREFIX_END "!problems0"
 #define SERVING    "servesVirtualIP"
+#define LEADING    "leading"
 
 enum {
     REPORT_BYTES = 8192,
@@ -98,6 +99,8 @@ static void publish(struct problem_reports *p, const struct store_value *stored)
     p->revision = 0;
     if (p->state.count)
         json_set_i64(&a, report, "expires", api_now_us(api) / 1000000 + EXPIRY_S);
+    if (json_get(report, "reconciles") && store_leader(api->store) == store_id(api->store))
+        json_set_bool(&a, report, LEADING, true);
     json_set_cstr(&a, report, "address", p->address);
     if (!u.members)
         json_set_i64(&a, report, "renewed", api_now_us(api) / 1000000);
@@ -270,6 +273,9 @@ static bool add_report(void *ctx, struct store_value *v)
     if (member_of(v) != store_id(api->store) && is_running(api, member_of(v)) &&
         json_parse(a, store_value_bytes(v), NULL, &report, NULL) == 0 &&
         json_path_i64(report, "expires", 0) > api_now_us(api) / 1000000) {
+        /* A leader's controllers end with its term, even if it cannot say so. */
+        if (json_remove(report, LEADING) && member_of(v) != store_leader(api->store))
+            json_remove(report, "reconciles");
         json_remove(report, "expires");
         json_remove(report, "address");
         json_remove(report, "renewed");

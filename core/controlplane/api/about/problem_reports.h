@@ -2,7 +2,9 @@
  * Carries each member's faults (controlplane/api/problems.h) to the others, and serves them at
  * /problems:
  *
- *   {"items": [{"member": NAME, "problems": [TEXT], "warnings": [TEXT]}]}
+ *   {"items": [{"member": NAME, "problems": [TEXT], "warnings": [TEXT], "reconciles": [TEXT]}]}
+ *
+ * "reconciles" is absent if none keeps failing. Release 0.4.0 shows its lines as notes.
  *
  * A member's report is the store key "!problems/ID", which admission never sees. It has a fixed
  * size and exists before there is a fault, so a store at its quota still accepts changes to it.

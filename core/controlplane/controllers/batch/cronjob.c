@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "kube/client/plan_outcome.h"
 #include "lib/base/limits.h"
 #include "lib/codec/time.h"
 #include "lib/codec/cron.h"
@@ -317,6 +318,7 @@ static void start_job(struct cron_pass *c, const char *name, int64_t due)
     plan_create(c->plan, path, make_job(c, name, due), c->ctl->jobs, PLAN_TOLERATE_EXISTS);
     plan_event_done(c->plan, c->cron, "SuccessfulCreate", COMPONENT, message);
     plan_event_failed(c->plan, c->cron, "FailedCreate", COMPONENT, "Error creating job");
+    plan_may_be_refused(c->plan);
 }
 
 /* The time for which a job is to begin now; 0: none. */

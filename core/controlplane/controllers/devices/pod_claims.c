@@ -1,6 +1,7 @@
 /* Creates a ResourceClaim from each template that a pod references and records it in the pod's
  * status. Also reserves claims for pods that were bound without the scheduler. */
 #include "controlplane/controllers/ctl_int.h"
+#include "kube/client/plan_outcome.h"
 #include "kube/dra/devices.h"
 #include "lib/base/limits.h"
 #include "lib/base/str_buffer.h"
@@ -60,6 +61,7 @@ static void make_claim(struct pod_claims *u, struct plan *p, const struct object
                 ctl_owner_reference(a, "v1", "Pod", o->name, o->uid));
     plan_create(p, path, claim, u->claims, PLAN_TOLERATE_NOTHING);
     plan_event_failed(p, pod, FAILED, COMPONENT, about);
+    plan_may_be_refused(p);
     plan_requeue(p, 1); /* to note its name */
 }
 

@@ -2,6 +2,7 @@
  * a load balancer's own changes stay. See dedicated.h. The garbage collector removes them with
  * their owner. */
 #include "controlplane/controllers/ingress/dedicated.h"
+#include "kube/client/plan_outcome.h"
 #include "kube/machine_api/address_pool.h"
 #include "lib/codec/condition.h"
 #include "lib/codec/json_index.h"
@@ -43,6 +44,7 @@ static void apply(struct job *j, enum routing_kind kind, struct json *object)
                job_text(j, "%s?force=true&fieldManager=" ROUTING_COMPONENT,
                         job_path(j, kind, namespace, name, NULL)),
                "application/apply-patch+yaml", object, job_cache(j, kind), PLAN_TOLERATE_NOTHING);
+    plan_may_be_refused(j->plan);
     plan_event_failed(
         j->plan, j->object, "NotServed", ROUTING_COMPONENT,
         job_text(j, "Failed to write the %s of its address", routing_kind_name(kind)));

@@ -8,6 +8,7 @@
 #include "controlplane/controllers/ingress/renewal.h"
 
 #include "controlplane/controllers/ingress/renewal_schedule.h"
+#include "kube/client/plan_outcome.h"
 #include "lib/base/log.h"
 #include "lib/codec/time.h"
 #include "lib/port/cert_id.h"
@@ -237,6 +238,7 @@ static void store_certificate(struct step *s, const struct acme_outcome *got)
     job_store(j, KIND_SECRET, j->namespace, secret);
     plan_event_done(j->plan, j->object, "CertificateIssued", ROUTING_COMPONENT,
                     job_text(j, "Secret %s has a new certificate", s->name));
+    plan_may_be_refused(j->plan);
     plan_event_failed(j->plan, j->object, "CertificateNotStored", ROUTING_COMPONENT,
                       "Failed to store the new certificate");
 }

@@ -3,6 +3,7 @@
  * goes with the pod by its owner reference (KEP-1698).
  */
 #include "controlplane/controllers/ctl_int.h"
+#include "kube/client/plan_outcome.h"
 #include "kube/volume/storage.h"
 
 #define COMPONENT "ephemeral_volume"
@@ -43,6 +44,7 @@ static void look(struct ephemeral *u, struct plan *p, const struct json *pod, co
     if (!there && path) {
         char *prefix = arena_printf(a, "ephemeral volume %s", json_path_cstr(volume, "name"));
         plan_create(p, path, new_claim(a, pod, volume, name), u->claims, PLAN_TOLERATE_EXISTS);
+        plan_may_be_refused(p);
         if (prefix)
             plan_event_failed(p, pod, "FailedBinding", COMPONENT, prefix);
         return;

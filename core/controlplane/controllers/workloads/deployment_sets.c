@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "kube/client/plan_outcome.h"
 #include "lib/codec/json_index.h"
 #include "controlplane/controllers/workloads/deployment.h"
 #include "controlplane/controllers/workloads/template.h"
@@ -254,6 +255,7 @@ static void make_current(struct rollout *r)
     plan_create(r->plan, path, set, r->ctl->sets, PLAN_TOLERATE_NOTHING);
     char *failed = arena_printf(a, "Failed to create new replica set \"%s\"", set_name);
     plan_event_failed(r->plan, r->tree, "ReplicaSetCreateError", DEPLOYMENT_COMPONENT, failed ? failed : "");
+    plan_may_be_refused(r->plan);
     if (size > 0) {
         char *message = arena_printf(a, "Scaled up replica set %s from 0 to %lld", set_name, (long long)size);
         plan_event(r->plan, r->tree, "Normal", "ScalingReplicaSet", DEPLOYMENT_COMPONENT, message);

@@ -1,6 +1,7 @@
 /* Making, finding and giving up the pods of a workload. See pods.h. */
 #include "controlplane/controllers/workloads/pods.h"
 
+#include "kube/client/plan_outcome.h"
 #include "lib/base/limits.h"
 #include "kube/client/ordered.h"
 #include "lib/codec/json_list_index.h"
@@ -151,6 +152,7 @@ void workload_create(const struct workload *w, struct plan *p, const struct json
     plan_create(p, path, pod, w->pods, PLAN_TOLERATE_NOTHING);
     plan_event_done(p, owner, "SuccessfulCreate", w->kind->component, message);
     plan_event_failed(p, owner, "FailedCreate", w->kind->component, "Error creating");
+    plan_may_be_refused(p);
 }
 
 void workload_delete(const struct workload *w, struct plan *p, const struct json *owner, const struct ctl_item *pod)

@@ -4,6 +4,7 @@
  */
 #include <stdio.h>
 
+#include "kube/client/plan_outcome.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/json_index.h"
 #include "lib/codec/json_list_index.h"
@@ -74,6 +75,8 @@ static void tell(struct stateful_pass *s, const char *verb, const char *reason, 
         return;
     plan_event_done(s->plan, s->set, good, COMPONENT, done);
     plan_event_failed(s->plan, s->set, bad, COMPONENT, failed);
+    if (cstr_eq(reason, "Create"))
+        plan_may_be_refused(s->plan);
 }
 
 /* ---- claims ---- */
@@ -114,6 +117,7 @@ static void create_claim(struct stateful_pass *s, const struct json *template, c
     plan_create(s->plan, path, claim, s->ctl->claims, PLAN_TOLERATE_EXISTS);
     plan_event_done(s->plan, s->set, "SuccessfulCreate", COMPONENT, done);
     plan_event_failed(s->plan, s->set, "FailedCreate", COMPONENT, failed);
+    plan_may_be_refused(s->plan);
 }
 
 /* Owned by an earlier pod of that name: it goes after it. */

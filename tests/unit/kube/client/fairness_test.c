@@ -85,12 +85,25 @@ static void a_large_plan_is_sent_in_batches(void **state)
     stop(c);
 }
 
+static void a_refused_write_holds_up_no_later_batch(void **state)
+{
+    static char body[4000];
+    (void)state;
+    memset(body, 'x', sizeof body - 1);
+    struct controller *c = start(4, 1, body);
+    for (int i = 0; i < s.count; i++)
+        script_answer(&s.calls[i], i ? 201 : 422, "{}");
+    assert_int_equal(s.count, 200);
+    stop(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(namespaces_take_turns),
         cmocka_unit_test(stuck_writes_of_one_namespace_leave_a_worker),
         cmocka_unit_test(a_large_plan_is_sent_in_batches),
+        cmocka_unit_test(a_refused_write_holds_up_no_later_batch),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

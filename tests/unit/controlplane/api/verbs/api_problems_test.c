@@ -5,7 +5,9 @@
 #include "../api_fixture.h"
 #include "controlplane/api/about/problem_reports.h"
 #include "controlplane/api/problems.h"
+#include "controlplane/api/server.h"
 #include "lib/base/log.h"
+#include "lib/loop/failure_reporter.h"
 
 static const struct json *listed(struct fixture *f, const char *severity)
 {
@@ -82,6 +84,26 @@ static void only_changes_are_stored_even_above_the_quota(void **state)
     assert_int_equal(store_revision(f->node.store), revision + 2);
 }
 
+static void reconciles_of_namespaces_take_no_room_from_others(void **state)
+{
+    struct fixture *f = *state;
+    const struct failure_reporter *r = loop_failure_reporter(f->api->loop);
+    char text[600];
+    log_level_set(LOG_ERR);
+    for (int i = 0; i < 20; i++) {
+        snprintf(text, sizeof text, "%500d", i);
+        r->report(r->ctx, text, true, text);
+    }
+    r->report(r->ctx, "cluster", false, "of the cluster");
+    api_problem_set(f->api, "problem", API_PROBLEM, "%600s", "a problem");
+    api_problem_set(f->api, "warning", API_WARNING, "%600s", "a warning");
+    assert_true(str_ends(json_str(json_first(listed(f, "problems"))), STR("a problem")));
+    assert_true(str_ends(json_str(json_first(listed(f, "warnings"))), STR("a warning")));
+    assert_string_equal(json_cstr(json_first(listed(f, "reconciles"))), "of the cluster");
+    assert_string_equal(json_cstr(json_at(listed(f, "reconciles"), 12)),
+                        "failing reconciles not shown: 9; see the member's log");
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup_boot, fixture_teardown)
@@ -89,6 +111,7 @@ int main(void)
         TEST(faults_are_listed_within_bounds),
         TEST(reading_needs_a_role),
         TEST(only_changes_are_stored_even_above_the_quota),
+        TEST(reconciles_of_namespaces_take_no_room_from_others),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
