@@ -115,8 +115,8 @@ def extra_fields() -> list[Field]:
     first, schema, labels = "spec containers 0 ", "spec versions 0 schema openAPIV3Schema ", {"n<i>": "v"}
     return [
         *ingress_annotations(),
-        *documented_annotations("Service", "metallb.io|kube-vip|lbipam|address-pool", Text("<ip>", ",")),
-        *documented_annotations("Node", "node-ips|networks|tunnel|path-checks|wireguard|capacity|dev/version", Text("<ip>", ",")),
+        *documented_annotations("Service", "metallb.io|kube-vip|lbipam", Text("<ip>", ",")),
+        *documented_annotations("Node", "node-ips|networks|tunnels|path-checks|wireguard|capacity|dev/version", Text("<ip>", ",")),
         *documented_annotations("Pod", "bandwidth", Text("1")),
         written("Ingress", "regex-paths", {NGINX + "use-regex": "true", "spec rules 0 http paths": [
             {"path": "/(a|aa)*n<i>", "pathType": "ImplementationSpecific", "backend": BACKEND}]}),

@@ -197,13 +197,18 @@ def a_clone_that_cannot_be_made_says_why(s: Site) -> None:
     wait_event(s, "orphan", "claim unused, was not found")
     s.api().create(claim("unused"))
     wait_event(s, "orphan", "claim unused, is not bound yet")
-    annotate(s, "pvc", "unused", {MODE: "fast", "volume.kubernetes.io/selected-node": "node1"})
+    annotate(s, "pvc", "unused", {"volume.kubernetes.io/selected-node": "node1"})
     s.api().delete("pvc", "small", "huge")
     wait_bound(s, "unused")
-    set_options(s, "unused", {MODE: "fast"})
-    s.api().create(claim("second", source="unused"))
+    stored = claim("stored")  # the API accepts a bad value only from a stored template
+    stored["metadata"].update(annotations={MODE: "fast", "volume.kubernetes.io/selected-node": "node1"}, ownerReferences=[
+        {"apiVersion": "v1", "kind": "Node", "name": "node1", "uid": s.api().get("node", "node1")["metadata"]["uid"], "controller": True}])
+    s.api().create(stored)
+    wait_bound(s, "stored")
+    set_options(s, "stored", {MODE: "fast"})
+    s.api().create(claim("second", source="stored"))
     wait_event(s, "second", "must be consistent or live")
-    set_options(s, "unused", {MODE: None})
+    set_options(s, "stored", {MODE: None})
     same([list(wait_bound(s, name).iterdir()) for name in ("orphan", "second")], [[], []])
     for query in f"path={s.volume}/db&consistent=true", f"path={s.volume}&consistent=yes":
         same(s.api().request("POST", f"{MACHINES}/node1/readfiles?{query}", "")[0], 400)

@@ -12,6 +12,7 @@
 #include "controlplane/api/conversion/conversion.h"
 #include "controlplane/api/crd/stages.h"
 #include "controlplane/api/kinds/added_defaults.h"
+#include "controlplane/api/kinds/annotation_values.h"
 #include "controlplane/api/kinds/tolerated.h"
 #include "controlplane/api/kinds/unique.h"
 #include "controlplane/api/redaction.h"
@@ -514,6 +515,7 @@ static int validate(struct write *w)
         w->kind->validate(w);
     if (!w->is_create && w->kind->validate_update)
         w->kind->validate_update(w);
+    annotation_values_validate(w);
     tolerated_check(w);
     if (meta_last && !w->errors.count)
         meta_validate(w);
