@@ -31,12 +31,15 @@ static struct budget *budget_of(struct budgets *all, const struct object *o)
     struct budget *b = map_get(&all->read, str_of(o->uid));
     if (b)
         return b;
+    struct arena scratch CLEANUP_ARENA;
+    arena_init(&scratch, LIMIT_REQUEST_ARENA);
     b = arena_zalloc(all->arena, sizeof *b);
-    const struct json *tree = b ? object_json(o, all->arena) : NULL;
-    if (!tree || selector_from_object(all->arena, json_path(tree, "spec.selector"), &b->selector, NULL) < 0)
+    const struct json *tree = b ? object_json(o, &scratch) : NULL;
+    const struct json *selector = json_clone(all->arena, json_path(tree, "spec.selector"));
+    if (!tree || selector_from_object(all->arena, selector, &b->selector, NULL) < 0)
         return NULL;
     b->allowed = json_path_i64(tree, "status.disruptionsAllowed", 0);
-    b->disrupted = json_path(tree, "status.disruptedPods");
+    b->disrupted = json_clone(all->arena, json_path(tree, "status.disruptedPods"));
     return map_set(&all->read, str_of(o->uid), b, NULL) < 0 ? NULL : b;
 }
 

@@ -7,6 +7,7 @@
  */
 #include "controlplane/controllers/ingress/dedicated.h"
 #include "kube/machine_api/address_pool.h"
+#include "lib/base/limits.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/condition.h"
 
@@ -152,7 +153,10 @@ static const char *age_of(struct job *j, const struct json *service)
 static bool find_user(void *ctx, struct object *o)
 {
     struct search *s = ctx;
-    const struct json *other = object_read(o, s->job->a);
+    struct arena scratch CLEANUP_ARENA = {0};
+    arena_init(&scratch, LIMIT_REQUEST_ARENA);
+    const struct json *other = object_read(o, &scratch);
+    s->job->a->failed |= !other;
     if (cstr_eq(o->uid, json_path_cstr(s->own, "metadata.uid")))
         return true;
     if (has_external(s->own, s->ip))

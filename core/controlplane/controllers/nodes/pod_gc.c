@@ -3,28 +3,25 @@
  * node that has been gone for 40 seconds, and terminating pods that have no node or whose node is
  * out of service. Of terminated pods it keeps 12,500. Source: upstream's pkg/controller/podgc.
  *
- * Keys: "/NODE" enqueues its pods, "NAMESPACE/POD" is a terminating pod, and the two below.
+ * Keys: "/NODE" enqueues its pods, "NAMESPACE/POD" is a terminating pod, and the three below.
  */
 #include "controlplane/controllers/ctl_int.h"
 #include "kube/volume/attachment.h"
 #include "lib/base/limits.h"
 
 #define KEY_TERMINATED "terminated"
-#define KEY_ORPHAN     "!" /* before "NAMESPACE/POD": its node's quarantine is over */
+#define KEY_ORPHAN     "!"       /* before "NAMESPACE/POD": its node's quarantine is over */
+#define KEY_EXCESS     "excess/" /* before "NAMESPACE/POD": it is one terminated pod too many */
 #define INDEX          "terminated"
 
-enum {
-    QUARANTINE_MS = 40 * 1000,
-    CHECK_MS = 20 * 1000,
-    TERMINATED_KEPT = 12500,
-    DELETES_PER_PASS = 500
-};
+enum { QUARANTINE_MS = 40 * 1000, CHECK_MS = 20 * 1000, TERMINATED_KEPT = 12500 };
 
 struct pod_gc {
     struct ctl_unit unit;
     struct cache *nodes, *pods;
     struct map out_of_service; /* names of nodes */
     struct map quarantined;    /* name of a missing node -> int64_t: when its quarantine ends */
+    struct map excess;         /* UIDs of the terminated pods that are to be deleted */
 };
 
 static void enqueue_after(struct pod_gc *gc, const char *prefix, const char *ns, const char *name,
@@ -136,46 +133,53 @@ static void index_terminated(const struct json *pod, void (*emit)(void *, const 
         emit(arg, value.p);
 }
 
-struct excess {
-    struct pod_gc *gc;
-    struct plan *plan;
-    size_t left;
-};
-
-static bool delete_terminated(void *excess, struct object *o)
+static bool has_too_many(const struct pod_gc *gc)
 {
-    struct excess *e = excess;
-    force_delete(e->gc, e->plan, o);
-    return --e->left > 0;
+    return cache_index_count(gc->pods, INDEX, "") > TERMINATED_KEPT + gc->excess.count;
+}
+
+/* Each pod has its own key, so that one whose deletion is refused holds up no other. */
+static bool choose_excess(void *ctx, struct object *o)
+{
+    struct pod_gc *gc = ctx;
+    if (!map_has(&gc->excess, str_of(o->uid)) &&
+        map_set(&gc->excess, str_of(o->uid), gc, NULL) == 0)
+        enqueue_after(gc, KEY_EXCESS, o->namespace, o->name, 0);
+    return has_too_many(gc);
 }
 
 static void collect_terminated(struct pod_gc *gc, struct plan *p)
 {
-    const size_t count = cache_index_count(gc->pods, INDEX, "");
-    struct excess e = {gc, p, count > TERMINATED_KEPT ? count - TERMINATED_KEPT : 0};
-    if (e.left > DELETES_PER_PASS) {
-        e.left = DELETES_PER_PASS;
-        plan_requeue(p, 1);
-    }
-    for (const char *at = "0"; e.left && at && (at = cache_index_from(gc->pods, INDEX, at));) {
-        cache_index_each(gc->pods, INDEX, at, delete_terminated, &e);
+    for (const char *at = "0";
+         has_too_many(gc) && at && (at = cache_index_from(gc->pods, INDEX, at));) {
+        cache_index_each(gc->pods, INDEX, at, choose_excess, gc);
         at = arena_printf(plan_arena(p), "%s ", at);
     }
+}
+
+static void collect_excess(struct pod_gc *gc, struct plan *p, const struct object *o)
+{
+    if (o && map_has(&gc->excess, str_of(o->uid)))
+        force_delete(gc, p, o);
 }
 
 static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p, struct err *err)
 {
     struct pod_gc *gc = ctx;
     const bool orphan = key[0] == KEY_ORPHAN[0];
+    const bool excess =
+        str_starts(str_of(key), STR(KEY_EXCESS)) && strchr(key + strlen(KEY_EXCESS), '/');
     const char *ns, *name;
     if (cstr_eq(key, KEY_TERMINATED)) {
         collect_terminated(gc, p);
         return 0;
     }
-    int rc = controller_key(a, key + orphan, &ns, &name);
+    int rc = controller_key(a, key + (excess ? strlen(KEY_EXCESS) : orphan), &ns, &name);
     if (rc < 0)
         return err_set(err, -rc, "key: %s", err_text(rc));
-    if (orphan)
+    if (excess)
+        collect_excess(gc, p, cache_get(gc->pods, ns, name));
+    else if (orphan)
         collect_orphan(gc, p, cache_get(gc->pods, ns, name));
     else if (ns[0])
         collect_terminating(gc, p, cache_get(gc->pods, ns, name));
@@ -215,12 +219,13 @@ static void pod_changed(void *unit, struct object *old, struct object *new)
     struct pod_gc *gc = unit;
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    (void)old;
+    if (old && (!new || new->deleting || !cstr_eq(old->uid, new->uid)))
+        map_remove(&gc->excess, str_of(old->uid));
     if (!new)
         return;
     const struct json *pod = object_read(new, &a);
     const char *node = json_path_cstr(pod, "spec.nodeName");
-    if (ctl_pod_finished(pod) && cache_index_count(gc->pods, INDEX, "") > TERMINATED_KEPT)
+    if (ctl_pod_finished(pod) && has_too_many(gc))
         controller_enqueue_after(gc->unit.controller, KEY_TERMINATED, CHECK_MS);
     if (new->deleting && (!node[0] || map_has(&gc->out_of_service, str_of(node))))
         ctl_enqueue_self(unit, NULL, new);
@@ -232,6 +237,7 @@ static void done(struct ctl_unit *u)
 {
     map_done(&((struct pod_gc *)u)->out_of_service, NULL);
     map_done(&((struct pod_gc *)u)->quarantined, mem_free);
+    map_done(&((struct pod_gc *)u)->excess, NULL);
 }
 
 int pod_gc_start(struct ctl *c)

@@ -261,8 +261,11 @@ static bool try_sharing(void *ctx, struct object *o)
 {
     struct choice *c = ctx;
     struct arena *a = c->job->a;
-    const char *address = address_of(object_json(o, a), c->family);
-    if (!*address || json_get(c->tried, address))
+    struct arena scratch CLEANUP_ARENA = {0};
+    arena_init(&scratch, LIMIT_REQUEST_ARENA);
+    const char *address = arena_strdup(a, address_of(object_json(o, &scratch), c->family));
+    a->failed |= scratch.failed;
+    if (!address || !*address || json_get(c->tried, address))
         return true;
     json_set_bool(a, c->tried, address, true);
     return !try_pools(c, address, false);

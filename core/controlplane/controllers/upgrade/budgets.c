@@ -29,16 +29,33 @@ struct loader {
     struct upgrade_budget_namespace *namespace;
 };
 
+/* The arena's limit grows by what a budget takes, or one namespace could fail every Upgrade. */
+static struct budget *budget_new(struct arena *a, const struct json *stored_selector)
+{
+    const size_t cap_bytes = a->cap_bytes, used_bytes = a->used_bytes;
+    a->cap_bytes += LIMIT_REQUEST_ARENA;
+    const struct json *selector = json_clone(a, stored_selector);
+    struct budget *budget = arena_zalloc(a, sizeof *budget);
+    const int rc = budget ? selector_from_object(a, selector, &budget->selector, NULL) : -E_NOMEM;
+    a->cap_bytes = cap_bytes + (a->used_bytes - used_bytes);
+    if (rc < 0)
+        return NULL;
+    budget->label_value = json_str(json_first(json_get(selector, "matchLabels")));
+    return budget;
+}
+
 static bool load_budget(void *ctx, struct object *o)
 {
     struct loader *l = ctx;
-    const struct json *tree = object_json(o, l->arena), *status = json_get(tree, "status");
-    const struct json *selector = json_path(tree, "spec.selector");
-    struct budget *budget = arena_zalloc(l->arena, sizeof *budget), **at = &l->namespace->budgets;
-    if (!budget || selector_from_object(l->arena, selector, &budget->selector, NULL) < 0)
+    struct arena scratch CLEANUP_ARENA;
+    arena_init(&scratch, LIMIT_REQUEST_ARENA);
+    const struct json *tree = object_json(o, &scratch), *status = json_get(tree, "status");
+    struct budget *budget = budget_new(l->arena, json_path(tree, "spec.selector"));
+    struct budget **at = &l->namespace->budgets;
+    l->arena->failed |= !tree;
+    if (!budget)
         return !l->arena->failed;
     budget->object = o;
-    budget->label_value = json_str(json_first(json_get(selector, "matchLabels")));
     budget->desired = json_path_i64(status, "desiredHealthy", 0);
     budget->expected = json_path_i64(status, "expectedPods", 0);
     budget->observed = json_path_i64(status, "observedGeneration", 0) >=
@@ -184,7 +201,10 @@ static bool add_staying_pod(void *ctx, struct object *o)
 {
     struct upgrade_budgets *b = ctx;
     struct budget *budget = budgets_in(b, o->namespace);
-    const struct json *pod = budget ? object_json(o, b->pass->arena) : NULL;
+    struct arena scratch CLEANUP_ARENA;
+    arena_init(&scratch, LIMIT_REQUEST_ARENA);
+    const struct json *pod = budget ? object_json(o, &scratch) : NULL;
+    b->pass->arena->failed |= scratch.failed;
     for (; pod && budget; budget = budget->next)
         if (relies_on(budget, pod)) {
             budget->staying++;

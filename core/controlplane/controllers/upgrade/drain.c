@@ -121,7 +121,10 @@ static struct eviction *eviction_of(struct drain *d, const struct object *pod)
 static bool drain_pod(void *ctx, struct object *o)
 {
     struct drain *d = ctx;
-    const struct json *pod = object_json(o, d->pass->arena);
+    struct arena scratch CLEANUP_ARENA;
+    arena_init(&scratch, LIMIT_REQUEST_ARENA);
+    const struct json *pod = object_json(o, &scratch);
+    d->pass->arena->failed |= !pod;
     bool stays = !pod || ctl_pod_finished(pod) || upgrade_pod_belongs_to_node(pod);
     struct eviction *e = stays ? NULL : eviction_of(d, o);
     bool unmanaged = !o->controller_uid[0];

@@ -48,9 +48,10 @@ static const struct object *claim_of(const struct limits *l, struct arena *a,
 }
 
 /* The handle of a PersistentVolume, which several may share; `otherwise` if there is none. */
-static struct str identity_of(const struct attached *t, const char *volume, const char *otherwise)
+static struct str identity_of(const struct attached *t, struct arena *a, const char *volume,
+                              const char *otherwise)
 {
-    const struct json *tree = object_json(cache_get(t->limits->volumes, "", volume), t->arena);
+    const struct json *tree = object_json(cache_get(t->limits->volumes, "", volume), a);
     struct str handle = json_path_str(tree, "spec.csi.volumeHandle");
     return handle.n ? handle : str_of(otherwise);
 }
@@ -66,10 +67,13 @@ static bool add_volume(struct attached *t, struct str identity)
 
 static void count_claim(struct attached *t, const struct object *o, const struct json *template)
 {
-    const struct json *claim = o ? object_json(o, t->arena) : template;
-    if (claim && str_eq(driver_of(t->limits, t->arena, claim), t->driver))
-        t->count +=
-            !o || add_volume(t, identity_of(t, json_path_cstr(claim, "spec.volumeName"), o->uid));
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const struct json *claim = o ? object_json(o, &a) : template;
+    if (claim && str_eq(driver_of(t->limits, &a, claim), t->driver))
+        t->count += !o || add_volume(t, identity_of(t, &a, json_path_cstr(claim, "spec.volumeName"),
+                                                    o->uid));
+    t->arena->failed |= a.failed;
 }
 
 static void count_pod(struct attached *t, const struct sched_class *class, const char *pod)
@@ -101,7 +105,7 @@ static bool count_attachment(void *attached, struct object *o)
     const char *volume = json_path_cstr(spec, "source.persistentVolumeName");
     if (str_eq(json_path_str(spec, "attacher"), t->driver) &&
         cache_get(t->limits->volumes, "", volume))
-        t->count += add_volume(t, identity_of(t, volume, o->uid));
+        t->count += add_volume(t, identity_of(t, t->arena, volume, o->uid));
     return true;
 }
 

@@ -242,8 +242,14 @@ static void of_too_many_terminated_pods_evicted_ones_go_first(void **state)
         objects_send(&f, PODS, "ADDED", "{'metadata':{'namespace':'ns','name':'p%d','creationTimestamp':'%d-01-01T00:00:00Z'},"
                      "'status':{'phase':'Failed','reason':'%s'}}", i, i == 7 ? 2020 : i == 9 ? 2022 : 2021, i == 9 ? "Evicted" : "");
     seconds(21);
-    objects_accept(&f, "DELETE", POD("p9"), "");
     objects_accept(&f, "DELETE", POD("p7"), "");
+    objects_change(&f, PODS, "DELETED", "{'metadata':{'namespace':'ns','name':'p7'}}");
+    /* A deletion that hangs, or is refused, holds up no later one. */
+    objects_send(&f, PODS, "ADDED", "{'metadata':{'namespace':'ns','name':'older','creationTimestamp':'2019-01-01T00:00:00Z'},"
+                 "'status':{'phase':'Failed'}}");
+    seconds(21);
+    objects_accept(&f, "DELETE", POD("older"), "");
+    objects_accept(&f, "DELETE", POD("p9"), "");
     assert_null(unit_write(&f, "DELETE", "/"));
 }
 

@@ -294,6 +294,31 @@ static void a_drain_is_reported_as_blocked_only_after_five_minutes(void **state)
     assert_non_null(strstr(f.events, "DrainBlocked"));
 }
 
+static void large_pods_and_budgets_do_not_stop_a_drain(void **state)
+{
+    enum { COUNT = 30, BYTES = 200 * 1024 };
+    (void)state;
+    unit_open(&f);
+    unit_start(&f, upgrade_start);
+    unit_list(&f, UPGRADES, 10, quoted(UPGRADE("{'name':'a','phase':'Draining'}")));
+    unit_list(&f, "/api/v1/nodes", 10, quoted(CORDONED("a") "," NODE("b")));
+    unit_list(&f, API "members", 10, "");
+    unit_list(&f, API "backups", 10, "");
+    unit_list_large(&f, "/api/v1/pods",
+                    quoted("{'metadata':{'namespace':'ns','name':'p#','uid':'p#','finalizers':[@],"
+                           "'ownerReferences':[{'controller':true,'uid':'set'}]},"
+                           "'spec':{'nodeName':'a'}}"),
+                    COUNT, BYTES);
+    unit_list_large(&f, "/apis/policy/v1/poddisruptionbudgets",
+                    quoted("{'metadata':{'namespace':'ns','name':'b#'},'spec':{'selector':{"
+                           "'matchExpressions':[{'key':'k','operator':'In','values':[@]}]}}}"),
+                    COUNT, BYTES);
+    unit_list(&f, MACHINES, 10, machine("a", "0.2.0", "Staged", REQUEST("false")));
+    unit_pass(&f, 1000);
+    assert_non_null(unit_write(&f, "POST", "/api/v1/namespaces/ns/pods/p29/eviction"));
+    expect_status("Draining");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -311,6 +336,7 @@ int main(void)
                                   teardown),
         cmocka_unit_test_teardown(a_node_that_never_returns_fails_the_upgrade, teardown),
         cmocka_unit_test_teardown(a_drain_is_reported_as_blocked_only_after_five_minutes, teardown),
+        cmocka_unit_test_teardown(large_pods_and_budgets_do_not_stop_a_drain, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
