@@ -11,6 +11,7 @@
 #include "lib/base/field.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
+#include "lib/port/deleted_volume_metadata.h"
 #include "lib/port/file.h"
 #include "lib/port/repair.h"
 
@@ -95,7 +96,7 @@ int deleted_volume_restore(int dir_fd, const char *name, struct err *err)
 static void put_volume(const struct deleted_volume_call *c, const char *name, const struct names *n,
                        struct buf *fields)
 {
-    char record[DELETED_VOLUME_RECORD_MAX_BYTES + 1];
+    char record[DELETED_VOLUME_FILE_MAX_BYTES + 1];
     int64_t used[DISK_UNITS] = {0};
     struct err ignored = {0};
     size_t record_bytes = 0;

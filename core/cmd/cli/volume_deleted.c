@@ -92,11 +92,43 @@ static int create(struct session *s, const char *path, struct json *object,
         s, &(struct session_request){.method = "POST", .path = path, .object = object}, NULL, err);
 }
 
+/* See kube/volume/claim_metadata.h. */
+static int add_metadata(struct session *s, const struct deleted *d, struct json *claim,
+                        struct err *err)
+{
+    static const char *const members[] = {"labels", "annotations"};
+    const char *file = arena_printf(s->arena, "%s" DELETED_VOLUME_RECORD_SUFFIX, d->path);
+    const char *const parameters[] = {"path", file, NULL};
+    const struct session_request r = {
+        .method = "POST",
+        .path = file ? repair_path(s, d->node_name, "readfiles", parameters) : NULL};
+    struct json *record;
+    if (!json_path_bool(d->record, "hasMetadata", false))
+        return 0;
+    const int rc = session_request(s, &r, &record, err);
+    if (rc == -E_FORBIDDEN) {
+        terminal_line(stderr, "Warning: the claim gets no labels or annotations: %s", err->text);
+        return 0;
+    }
+    if (rc < 0)
+        return err_wrap(err, rc, "reading the claim's labels and annotations from %s",
+                        d->node_name);
+    const struct json *metadata = json_get(record, "metadata");
+    for (size_t i = 0; i < sizeof members / sizeof members[0]; i++)
+        if (json_count(json_get(metadata, members[i])))
+            json_set(s->arena, json_get(claim, "metadata"), members[i],
+                     json_clone(s->arena, json_get(metadata, members[i])));
+    if (json_path_i64(metadata, "omitted", 0))
+        terminal_line(stderr, "Warning: labels and annotations that were too large to keep: %lld",
+                      (long long)json_path_i64(metadata, "omitted", 0));
+    return 0;
+}
+
 /* It comes before the volume, so that the command can be repeated after any failure. */
 static int create_claim(struct session *s, const struct undelete *u, struct err *err)
 {
     struct json *existing;
-    const int rc = session_get(s, u->claim_path, &existing, err);
+    int rc = session_get(s, u->claim_path, &existing, err);
     if (rc == 0 && !str_is(json_path_str(existing, "spec.volumeName"), u->volume.name))
         return err_set(
             err, E_EXISTS,
@@ -111,7 +143,9 @@ static int create_claim(struct session *s, const struct undelete *u, struct err 
         "\"spec\":{\"accessModes\":[\"ReadWriteOnce\"],\"volumeName\":\"%s\","
         "\"resources\":{\"requests\":{\"storage\":\"%s\"}}}}",
         u->claim, u->volume.name, u->size);
-    return create(s, u->claims_path, parse(s->arena, text), u->volume.record, err);
+    struct json *claim = parse(s->arena, text);
+    rc = claim ? add_metadata(s, &u->volume, claim, err) : 0;
+    return rc < 0 ? rc : create(s, u->claims_path, claim, u->volume.record, err);
 }
 
 /* As the provisioner made it, and reserved for the claim. */
@@ -184,8 +218,9 @@ static int undelete(struct session *s, struct undelete *u, struct err *err)
     progress_clear(&s->progress);
     terminal_line(stdout, "Undeleted %s on %s, as the claim %s/%s.", u->volume.name,
                   u->volume.node_name, u->ns, u->claim);
-    terminal_line(stdout, "The claim has no labels or annotations. If a Backup selects claims by "
-                          "label, label it again.");
+    if (!json_path_bool(record, "hasMetadata", false))
+        terminal_line(stdout, "No labels or annotations were kept. If a Backup selects claims by "
+                              "label, label it again.");
     return 0;
 }
 

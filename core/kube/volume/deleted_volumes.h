@@ -5,7 +5,7 @@
  * the class's bound volumes. A node lists what it keeps in STORAGE_DELETED_VOLUMES on its Node:
  *
  *   {PATH: {"namespace", "claim", "storageClassName", "accessModes", "capacity", "deleted",
- *           "encrypted"}}
+ *           "encrypted", "hasMetadata"}}
  *
  * PATH is the volume's spec.local.path. All members may be missing. When a PersistentVolume with
  * that name and path exists again, the node gives it the data.

@@ -16,6 +16,8 @@ from control import expect, run  # noqa: E402
 from host_node import HostNode, enter_namespace  # noqa: E402
 from waiting import DEADLINE, retry, until  # noqa: E402
 
+METADATA = {"labels": {"app": "shop"}, "annotations": {"meta.helm.sh/release-name": "shop", "note": '"' * 4000}}
+
 
 def claim(c, name, size="100Mi", **more):
     c.api.create(pods.thing("PersistentVolumeClaim", name, spec={
@@ -72,7 +74,7 @@ def belongs_to_the_group(c):
 
 
 def grows(c):
-    c.api.patch("pvc", "data", {"spec": {"resources": {"requests": {"storage": "200Mi"}}}})
+    c.api.patch("pvc", "data", {"metadata": METADATA, "spec": {"resources": {"requests": {"storage": "200Mi"}}}})
     until(lambda: c.api.get("pvc", "data")["status"]["capacity"]["storage"], lambda seen: seen == "200Mi")
     node = c.json("nodes")["items"][0]["metadata"]["name"]
     metrics = c.api.text(f"/api/v1/nodes/{node}/proxy/metrics").splitlines()
@@ -113,6 +115,7 @@ def is_undeleted_and_purged(c):
     row = next(line for line in shell.run(page, "Find a deleted volume").splitlines() if line.startswith("deleted "))
     expect(re.search(r" default/data \([\dms]+ ago\) ", row), row)
     kept = row.split()[-1]
+    expect("meta.helm.sh" not in str(c.json("node", node)), "the claim's annotations take room on the Node")
     first = os.path.basename(kept).removesuffix("+deleted")
     expect(shell.script(f"keelson files copy {node} {kept}/file -") == "kept\n", "it cannot be read")
 
@@ -125,10 +128,15 @@ def is_undeleted_and_purged(c):
     shell.script(f"keelson volume purge pv/{os.path.basename(second)} -y")
     expect(not glob.glob(second + "*"), "the purge has left files")
 
+    c.stop_node()
+    c.start()
+    retry(lambda: shell.script(f"keelson files copy {node} {kept}.json - >/dev/null"))
     shell.run(page, "Undelete a volume")
     pod(c, "back", "data", "grep kept /data/file")
     spec = c.json("pvc", "data")["spec"]
     expect((spec["volumeName"], spec["storageClassName"], spec["resources"]["requests"]) == (first, "local", {"storage": "200Mi"}), spec)
+    metadata = c.json("pvc", "data")["metadata"]
+    expect(all(wanted.items() <= metadata.get(member, {}).items() for member, wanted in METADATA.items()), metadata)
     delete_data()
     c.stop_node()
     os.mkdir(os.path.join(os.path.dirname(kept), "interrupted+purging"))

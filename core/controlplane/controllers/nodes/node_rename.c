@@ -45,6 +45,7 @@ struct renaming {
     const char *from, *to;
     const struct object *old; /* the Node `from`, if it exists */
     bool cloned;              /* another Ready node has run beside it */
+    bool unfinished;          /* the plan has no room for more volumes */
 };
 
 /* ---- where a volume or Member is ---- */
@@ -107,9 +108,8 @@ static void update(struct renaming *r, const struct object *o, struct json *obje
         plan_update(r->plan, path, object, member ? r->renames->members : r->renames->volumes);
 }
 
-static bool annotate(void *ctx, struct object *o)
+static bool annotate(struct renaming *r, struct object *o)
 {
-    struct renaming *r = ctx;
     struct json *object = object_json(o, r->a);
     if (object && (r->cloned || !cstr_eq(disk_of(object), r->disk)))
         update(r, o, object);
@@ -136,9 +136,8 @@ static bool rename_in(struct renaming *r, const struct json *requirements, const
     return found;
 }
 
-static bool move_volume(void *ctx, struct object *o)
+static bool move_volume(struct renaming *r, struct object *o)
 {
-    struct renaming *r = ctx;
     struct json *volume = object_mentions(o, str_of(r->from)) ? object_json(o, r->a) : NULL;
     struct json *labels = json_path(volume, "metadata.labels");
     const struct json *terms = json_path(volume, "spec.nodeAffinity.required.nodeSelectorTerms");
@@ -233,15 +232,37 @@ static bool is_worker(const struct json *node)
     return json_get(json_path(node, "metadata.annotations"), NODE_CLIENT_KEY) != NULL;
 }
 
-static bool find_stranded(void *ctx, struct object *o)
+static bool find_stranded(struct renaming *r, struct object *o)
 {
-    struct renaming *r = ctx;
     const struct json *object = object_json(o, r->a);
     const struct object *node = cache_get(r->renames->nodes, "", node_of(object));
     if (!r->from && object && !(is_member(object) && (o->deleting || is_worker(r->node))) &&
         (!node || (node->deleting && !is_ready(object_json(node, r->a)))))
-        r->from = node_of(object);
+        r->from = arena_strdup(plan_arena(r->plan), node_of(object));
     return !r->from;
+}
+
+struct visit {
+    struct renaming *renaming;
+    bool (*fn)(struct renaming *r, struct object *o);
+};
+
+/* A node can have more volumes than fit in one reconcile. So each is read into an arena of its own,
+ * and the rest is left for the next reconcile once the writes take half of the plan's. */
+static bool visit_one(void *ctx, struct object *o)
+{
+    const struct visit *v = ctx;
+    struct renaming *r = v->renaming;
+    struct arena scratch CLEANUP_ARENA, *kept = r->a;
+    arena_init(&scratch, LIMIT_REQUEST_ARENA);
+    r->a = &scratch;
+    const bool goes_on = v->fn(r, o);
+    r->a = kept;
+    kept->failed |= scratch.failed;
+    r->unfinished = kept->used_bytes > LIMIT_RECONCILE_ARENA / 2;
+    if (r->unfinished)
+        plan_requeue(r->plan, 1);
+    return goes_on && !r->unfinished;
 }
 
 static void take_over(struct renaming *r)
@@ -251,7 +272,9 @@ static void take_over(struct renaming *r)
         r->a, "Node %s was renamed to %s, which has its local volumes now", r->from, r->to);
     if (!path || !message)
         return;
-    cache_each(r->renames->volumes, move_volume, r);
+    cache_each(r->renames->volumes, visit_one, &(struct visit){r, move_volume});
+    if (r->unfinished)
+        return;
     if (!is_worker(r->node))
         move_member(r);
     plan_barrier(r->plan);
@@ -261,10 +284,34 @@ static void take_over(struct renaming *r)
 }
 
 static void each_located(struct renaming *r, const char *index, const char *value,
-                         bool (*fn)(void *ctx, struct object *o))
+                         bool (*fn)(struct renaming *r, struct object *o))
 {
-    cache_index_each(r->renames->volumes, index, value, fn, r);
-    cache_index_each(r->renames->members, index, value, fn, r);
+    cache_index_each(r->renames->volumes, index, value, visit_one, &(struct visit){r, fn});
+    cache_index_each(r->renames->members, index, value, visit_one, &(struct visit){r, fn});
+}
+
+static size_t count_located(const struct renaming *r, const char *index, const char *value)
+{
+    return cache_index_count(r->renames->volumes, index, value) +
+           cache_index_count(r->renames->members, index, value);
+}
+
+/* Each new volume brings the key back. So those that are known to be in place are not read. */
+static void settle(struct renaming *r)
+{
+    char location[LOCATION_BYTES];
+    STR_MUST_FORMAT(location, sizeof location, "%s/%s", r->to, r->disk);
+    const size_t in_place = count_located(r, "disk", location);
+    const bool has_other_disk =
+        count_located(r, "only-node", r->to) > in_place + count_located(r, "no-disk", r->to);
+    if (!r->cloned && count_located(r, "disk", r->disk) > in_place)
+        each_located(r, "disk", r->disk, find_stranded);
+    if (r->from)
+        take_over(r);
+    else if (r->cloned)
+        each_located(r, "disk", r->disk, annotate);
+    else
+        each_located(r, has_other_disk ? "only-node" : "no-disk", r->to, annotate);
 }
 
 /* One old name at a time, since each changes the volumes. The disk of clones identifies neither. */
@@ -275,12 +322,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     cache_index_each(c->leases, "disk", key, find_newest, &r);
     if (r.to) {
         cache_index_each(c->leases, "disk", key, find_old_lease, &r);
-        if (!r.cloned)
-            each_located(&r, "disk", key, find_stranded);
-        if (r.from)
-            take_over(&r);
-        else
-            each_located(&r, r.cloned ? "disk" : "only-node", r.cloned ? key : r.to, annotate);
+        settle(&r);
     }
     return a->failed ? err_set(err, E_NOMEM, "out of memory") : 0;
 }
@@ -309,6 +351,13 @@ static void index_node(const struct json *object, void (*emit)(void *, const cha
 {
     if (node_of(object)[0])
         emit(arg, node_of(object));
+}
+
+static void index_without_disk(const struct json *object, void (*emit)(void *, const char *),
+                               void *arg)
+{
+    if (!disk_of(object)[0])
+        index_node(object, emit, arg);
 }
 
 /* Under DISK, and under NODE/DISK. */
@@ -367,6 +416,8 @@ static int listen_to_located(struct ctl_unit *u, const char *path, struct cache 
     int rc = ctl_unit_listen(u, path, located_changed, ret_cache);
     if (rc == 0)
         rc = cache_index_add(*ret_cache, "only-node", index_node);
+    if (rc == 0)
+        rc = cache_index_add(*ret_cache, "no-disk", index_without_disk);
     return rc < 0 ? rc : cache_index_add(*ret_cache, "disk", index_disk);
 }
 

@@ -3,12 +3,15 @@
  * that this controller makes and a directory that its node makes when the first pod mounts it, and
  * removes before the object goes (core/node/volumes/disks.c).
  *
- * A key is a node: all that is given of its disk is decided one after the other, so that no two
- * claims are promised the same bytes. The node measures how many there are (storage/volume_capacity.h).
- * A key with a namespace is a claim that clones another: it leads to the source's node, or to an event.
+ * A key is a claim, or "/NAME" of a volume that no claim uses any more. A reconcile reads only that
+ * object and those that it names, so no claim can hold up another. The node measures how many bytes
+ * its disks have (storage/volume_capacity.h), and local_ledger.h knows how many are given.
  */
 #include "lib/codec/quantity.h"
 #include "controlplane/controllers/ctl_int.h"
+#include "controlplane/controllers/volumes/local_ledger.h"
+#include "kube/client/plan_outcome.h"
+#include "kube/volume/claim_metadata.h"
 #include "kube/volume/data_disks.h"
 #include "kube/volume/deleted_volumes.h"
 #include "kube/volume/storage.h"
@@ -16,60 +19,109 @@
 #include "kube/volume/volume_backup.h"
 #include "kube/volume/volume_copy.h"
 #include "kube/volume/volume_encryption.h"
+#include "lib/base/limits.h"
 #include "lib/release/format_gate.h"
 
-enum { OBJECT_BYTES = 8 * 1024 * 1024 };
-enum { FORMAT_CHECK_MS = 60 * 1000 };
+enum { OBJECT_BYTES = LIMIT_REQUEST_ARENA };
+enum { FORMAT_CHECK_MS = 60 * 1000, FREED_GATHER_MS = 1000 };
 
 struct locals {
     struct ctl_unit unit;
     struct cache *claims, *volumes, *nodes, *classes;
     struct map told;
+    struct local_ledger ledger;
+    struct map waiting; /* claim -> the name of the node that has refused it */
 };
 
-/* The capacity of a system disk, or of a data disk that is ready. */
+/* A system disk, or a data disk that is ready. */
 struct pool {
-    struct pool *next;
     struct storage_disk disk; /* its id is empty for the system disk */
     int64_t given;
 };
 
-/* One node's disks being looked at. */
+/* One claim or volume being looked at, and its node. */
 struct disk {
     struct locals *u;
     struct arena *a;
     struct plan *p;
+    const char *key;
     const char *node;
     const struct json *object; /* the Node; NULL: there is none any more */
     const struct json *data_disks, *capacities;
-    const struct json *source; /* while clones are provisioned: the volume that they copy */
-    struct pool pools; /* the system disk's, and then those that were needed */
+    const struct json *source; /* of a clone: the volume that it copies */
+    struct pool pool;
 };
 
-/* NULL: that data disk is not ready. */
-static struct pool *pool_of(struct disk *d, struct str id)
+static void read_node(struct disk *d, const char *name)
 {
-    struct storage_disk disk;
-    struct pool *pool = &d->pools;
-    while (pool && !str_eq(pool->disk.id, id))
-        pool = pool->next;
-    if (pool || !storage_disk_by_id(d->data_disks, id, &disk) || !(pool = arena_alloc(d->a, sizeof *pool)))
-        return pool;
-    disk.capacity_bytes = storage_capacity(d->capacities, id, disk.capacity_bytes);
-    *pool = (struct pool){.next = d->pools.next, .disk = disk};
-    return d->pools.next = pool;
+    d->node = name;
+    d->object = object_json(cache_get(d->u->nodes, "", name), d->a);
+    d->data_disks = storage_disks_of_node(d->a, d->object);
+    d->capacities = storage_capacities_of_node(d->a, d->object);
 }
 
-static struct pool *pool_of_class(struct disk *d, const struct json *class)
+/* NULL: that data disk is not ready. */
+static const struct pool *pool_of(struct disk *d, struct str id)
+{
+    struct storage_disk *disk = &d->pool.disk;
+    *disk = (struct storage_disk){
+        .id = STR(""),
+        .path = storage_annotation(d->object, STORAGE_LOCAL_PATH),
+        .capacity_bytes = quantity_text_value(json_str(json_get(json_path(d->object, "status.allocatable"), "ephemeral-storage")))};
+    if (id.n && !storage_disk_by_id(d->data_disks, id, disk))
+        return NULL;
+    disk->capacity_bytes = storage_capacity(d->capacities, id, disk->capacity_bytes);
+    d->a->failed |= local_ledger_complete(&d->u->ledger, d->u->volumes) < 0;
+    d->pool.given = local_ledger_given(&d->u->ledger, d->node, id);
+    return &d->pool;
+}
+
+static const struct pool *pool_of_class(struct disk *d, const struct json *class)
 {
     struct storage_disk disk;
     struct str name = storage_disk_name_of_class(class);
-    return !name.n ? &d->pools : storage_disk_by_name(d->data_disks, name, &disk) ? pool_of(d, disk.id) : NULL;
+    return !name.n ? pool_of(d, STR("")) : storage_disk_by_name(d->data_disks, name, &disk) ? pool_of(d, disk.id) : NULL;
 }
 
 static int64_t left_in(const struct pool *pool)
 {
     return pool->disk.capacity_bytes - pool->given;
+}
+
+/* The claim is reconciled again when its node changes, or has more room. */
+static void wait_for_node(struct disk *d)
+{
+    char *node = mem_strdup(d->node);
+    if (!node || map_set(&d->u->waiting, str_of(d->key), node, NULL) < 0) {
+        mem_free(node);
+        d->a->failed = true;
+    }
+}
+
+/* node NULL: any. */
+static void enqueue_waiting(struct locals *u, const char *node, int64_t delay_ms)
+{
+    struct map_iter it;
+    struct str key;
+    void *awaited;
+    char claim[LABELS_VALUE];
+    for (map_iter_init(&u->waiting, &it); map_iter_next(&u->waiting, &it, &key, &awaited);)
+        if ((!node || cstr_eq(node, awaited)) && str_copy(claim, sizeof claim, key))
+            controller_enqueue_after(u->unit.controller, claim, delay_ms);
+}
+
+static void withdraw(void *unit, const char *claim)
+{
+    struct locals *u = unit;
+    if (local_ledger_withdraw(&u->ledger, claim))
+        enqueue_waiting(u, NULL, FREED_GATHER_MS);
+}
+
+static void promise(struct disk *d, const struct pool *pool, const char *volume, int64_t bytes, int64_t volume_bytes)
+{
+    const struct local_promise what = {d->key, d->node, volume, pool->disk.id, bytes, volume_bytes};
+    d->a->failed |= local_ledger_promise(&d->u->ledger, &what) < 0;
+    plan_on_failure(d->p, withdraw);
 }
 
 static void tell(struct disk *d, const struct json *about, const char *type, const char *reason, const char *message)
@@ -120,6 +172,8 @@ static const char *encryption_refusal(struct disk *d, const struct json *claim, 
 /* What a directory on one machine cannot be. NULL: nothing. */
 static const char *refusal(struct disk *d, const struct json *claim, const struct json *class)
 {
+    if (!str_is(json_path_str(class, "provisioner"), STORAGE_LOCAL))
+        return "the claim's StorageClass does not exist, or is not one of " STORAGE_LOCAL;
     for (const struct json *m = json_first(json_path(claim, "spec.accessModes")); m; m = m->next)
         if (!str_is(json_str(m), "ReadWriteOnce") && !str_is(json_str(m), "ReadWriteOncePod"))
             return arena_printf(d->a, "local volumes do not support access mode " STR_FMT ", only ReadWriteOnce and "
@@ -189,6 +243,28 @@ static bool is_kept_when_deleted(const struct json *claim, const struct json *cl
     return storage_keeps_deleted(class);
 }
 
+/* An empty value removes it. True: the volume has changed. */
+static bool annotate(struct disk *d, struct json *volume, const char *key, struct str value)
+{
+    struct json *annotations = json_path(volume, "metadata.annotations");
+    if (str_eq(value, storage_annotation(volume, key)))
+        return false;
+    if (value.n)
+        json_set_str(d->a, annotations, key, value);
+    else
+        json_remove(annotations, key);
+    return true;
+}
+
+static bool repeat_metadata(struct disk *d, struct json *volume, const struct json *claim)
+{
+    const struct str text = storage_keeps_deleted(volume) ? storage_claim_metadata(d->a, claim) : STR("");
+    if (!text.n || format_allows(ctl_format(d->u->unit.ctl), GATE_CLAIM_METADATA))
+        return annotate(d, volume, STORAGE_CLAIM_METADATA, text);
+    plan_requeue(d->p, FORMAT_CHECK_MS);
+    return false;
+}
+
 static struct json *new_volume(struct disk *d, const struct json *claim, const struct json *class, const char *name,
                                struct str below)
 {
@@ -205,6 +281,7 @@ static struct json *new_volume(struct disk *d, const struct json *claim, const s
     json_set_cstr(a, json_object_at(a, meta, "annotations"), STORAGE_PROVISIONED_BY, STORAGE_LOCAL);
     if (is_kept_when_deleted(claim, class))
         json_set_cstr(a, json_get(meta, "annotations"), STORAGE_KEEP_DELETED, "true");
+    repeat_metadata(d, v, claim);
     if (is_encrypted(d, claim, class))
         json_set_cstr(a, json_get(meta, "annotations"), STORAGE_ENCRYPTED, "true");
     if (d->source) {
@@ -234,39 +311,36 @@ static void send_back(struct disk *d, struct json *claim)
         plan_update(d->p, path, claim, d->u->claims);
 }
 
-static bool provision(void *ctx, struct object *o)
+static void provision(struct disk *d, struct json *claim, const char *name)
 {
-    struct disk *d = ctx;
-    struct json *claim = object_json(o, d->a);
     struct str class_name = storage_class_of(claim);
-    char *class_text = arena_strndup(d->a, class_name.p, class_name.n);
-    char *name = arena_printf(d->a, "pvc-%s", o->uid);
-    if (!claim || !class_text || !name || o->deleting || cache_get(d->u->volumes, "", name))
-        return true;
-    const struct json *class = object_json(cache_get(d->u->classes, "", class_text), d->a);
+    const struct json *class = object_json(cache_get(d->u->classes, "", class_name.n ? class_name.p : ""), d->a);
     int64_t size = storage_claim_size(claim);
-    struct pool *pool = pool_of_class(d, class);
+    const struct pool *pool = pool_of_class(d, class);
     const char *why = refusal(d, claim, class);
     if (!d->object || (!why && (!pool || size > left_in(pool)))) {
         tell(d, claim, "Warning", "ProvisioningFailed",
-             !d->object ? arena_printf(d->a, "node \"%s\" not found", d->node)
+             !d->object ? arena_printf(d->a, "node \"%.253s\" not found", d->node)
              : !pool    ? arena_printf(d->a, "data disk \"" STR_FMT "\" is not ready on node %s",
                                        STR_ARG(storage_disk_name_of_class(class)), d->node)
                         : lacks_room(d, pool, json_path_str(claim, "spec.resources.requests.storage"), ""));
-        if (!d->source)
+        if (d->source)
+            wait_for_node(d);
+        else
             send_back(d, claim);
     } else if (why) {
         tell(d, claim, "Warning", "ProvisioningFailed", why);
+        wait_for_node(d);
     } else {
-        pool->given += size;
+        promise(d, pool, name, size, size);
         plan_create(d->p, "/api/v1/persistentvolumes", new_volume(d, claim, class, name, pool->disk.path), d->u->volumes,
                     PLAN_TOLERATE_EXISTS);
+        plan_event_failed(d->p, claim, "ProvisioningFailed", STORAGE_LOCAL, "cannot create the volume");
         char *message = d->source ? arena_printf(d->a, "Node %s is copying the source into volume %s", d->node, name)
                                   : arena_printf(d->a, "Successfully provisioned volume %s", name);
         if (message)
             plan_event_done(d->p, claim, d->source ? "Provisioning" : "ProvisioningSucceeded", STORAGE_LOCAL, message);
     }
-    return true;
 }
 
 /* ---- clones ---- */
@@ -292,58 +366,41 @@ static const char *source_refusal(struct arena *a, const struct object *o, const
     return NULL;
 }
 
-static const struct json *volume_of(struct disk *d, const struct object *claim)
+static struct object *volume_of(struct disk *d, const struct json *claim)
 {
-    const char *name = claim ? json_path_cstr(object_read(claim, d->a), "spec.volumeName") : "";
-    return object_json(cache_get(d->u->volumes, "", name), d->a);
+    return cache_get(d->u->volumes, "", json_path_cstr(claim, "spec.volumeName"));
 }
 
-static void provision_clones(struct disk *d, const struct object *source)
+static void provision_clone(struct disk *d, struct json *claim, const char *name)
 {
-    const char *waiting = clones_of(d->a, source->namespace, source->name);
-    d->source = cache_index_count(d->u->claims, "local", waiting) ? volume_of(d, source) : NULL;
-    if (!source_refusal(d->a, source, d->source))
-        cache_index_each(d->u->claims, "local", waiting, provision, d);
-    d->source = NULL;
-}
-
-static void enqueue_node_of(void *unit, const struct json *volume);
-
-static void find_source(struct disk *d, struct object *o)
-{
-    const struct json *claim = object_json(o, d->a);
-    const char *name = storage_clone_source(claim), *own = claim ? arena_printf(d->a, "pvc-%s", o->uid) : NULL;
-    if (!own || !name[0] || json_path_str(claim, "spec.volumeName").n || cache_get(d->u->volumes, "", own))
-        return;
-    const struct object *source = cache_get(d->u->claims, o->namespace, name);
-    const struct json *volume = volume_of(d, source);
+    const char *source_name = storage_clone_source(claim);
+    const struct object *source = cache_get(d->u->claims, json_path_cstr(claim, "metadata.namespace"), source_name);
+    const struct object *o = volume_of(d, object_json(source, d->a));
+    const struct json *volume = object_json(o, d->a);
     const char *why = source_refusal(d->a, source, volume);
-    if (why)
-        tell(d, claim, "Warning", "ProvisioningFailed", arena_printf(d->a, "the source, claim %s, %s", name, why));
-    else
-        enqueue_node_of(d->u, volume);
-}
-
-/* True: the volume is being updated. */
-static bool repeat_copy_options(struct disk *d, struct json *volume, const struct json *claim, const char *path)
-{
-    static const char *const keys[] = {STORAGE_COPY_MODE, STORAGE_MAX_PAUSE_SECONDS};
-    struct json *annotations = json_path(volume, "metadata.annotations");
-    bool changed = false;
-    for (size_t i = 0; claim && path && i < sizeof keys / sizeof keys[0]; i++) {
-        const struct str value = storage_annotation(claim, keys[i]);
-        changed |= !str_eq(value, storage_annotation(volume, keys[i]));
-        if (value.n)
-            json_set_str(d->a, annotations, keys[i], value);
-        else
-            json_remove(annotations, keys[i]);
+    if (why) {
+        tell(d, claim, "Warning", "ProvisioningFailed", arena_printf(d->a, "the source, claim %s, %s", source_name, why));
+    } else if (!o->deleting && str_is(json_path_str(volume, "status.phase"), "Bound")) {
+        d->source = volume;
+        read_node(d, storage_node_of_volume(volume));
+        provision(d, claim, name);
     }
-    if (changed)
-        plan_update(d->p, path, volume, d->u->volumes);
-    return changed;
 }
 
 /* ---- volumes that are there ---- */
+
+/* A bad value, which an older release has accepted, may be too long for the volume. The node reports either. */
+static bool repeat_copy_options(struct disk *d, struct json *volume, const struct json *claim)
+{
+    static const char *const keys[] = {STORAGE_COPY_MODE, STORAGE_MAX_PAUSE_SECONDS};
+    enum { VALUE_MAX_BYTES = 64 };
+    bool changed = false;
+    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
+        const struct str value = storage_annotation(claim, keys[i]);
+        changed |= annotate(d, volume, keys[i], value.n > VALUE_MAX_BYTES ? STR("too long") : value);
+    }
+    return changed;
+}
 
 /* A claim that asks for more than it has gets it, if it is there. */
 static void grow(struct disk *d, struct json *volume, struct json *claim)
@@ -353,16 +410,19 @@ static void grow(struct disk *d, struct json *volume, struct json *claim)
     const char *resource = more > 0 ? "persistentvolumes" : "persistentvolumeclaims";
     struct json *object = more > 0 ? volume : claim;
     char *path = ctl_object_path(d->a, NULL, "v1", resource, object, more > 0 ? NULL : "status");
-    struct pool *pool = pool_of(d, storage_disk_id_of_volume(volume));
+    if (more > 0)
+        read_node(d, storage_node_of_volume(volume));
+    const struct pool *pool = more > 0 ? pool_of(d, storage_disk_id_of_volume(volume)) : NULL;
     const char *expanded = NULL;
     if (more > 0 && (!pool || more > left_in(pool))) {
         tell(d, claim, "Warning", "VolumeResizeFailed",
              pool ? lacks_room(d, pool, str_of(amount(d, more)), " more")
                   : arena_printf(d->a, "the volume's data disk is not ready on node %s", d->node));
+        wait_for_node(d);
         return;
     }
     if (more > 0) {
-        pool->given += more;
+        promise(d, pool, json_path_cstr(volume, "metadata.name"), more, storage_claim_size(claim));
         json_set_path(d->a, volume, "spec.capacity.storage", json_clone(d->a, wanted));
     } else if (quantity_text_value(json_path_str(claim, "status.capacity.storage")) < storage_volume_size(volume) &&
                str_is(json_path_str(claim, "status.phase"), "Bound")) {
@@ -393,187 +453,189 @@ static void let_go(struct disk *d, struct json *volume)
 }
 
 /* True if the volume is changed. Without its class, it stays as it is. */
-static bool follow_class(struct disk *d, struct json *volume, const struct json *claim, const char *path)
+static bool follow_class(struct disk *d, struct json *volume, const struct json *claim)
 {
     const struct json *class = object_json(cache_get(d->u->classes, "", json_path_cstr(volume, "spec.storageClassName")), d->a);
-    struct json *annotations = json_path(volume, "metadata.annotations");
     const bool kept = is_kept_when_deleted(claim, class);
-    if (!class || !claim || kept == storage_keeps_deleted(volume))
-        return false;
-    if (kept)
-        json_set_cstr(d->a, annotations, STORAGE_KEEP_DELETED, "true");
-    else
-        json_remove(annotations, STORAGE_KEEP_DELETED);
-    plan_update(d->p, path, volume, d->u->volumes);
-    return true;
+    return class && kept != storage_keeps_deleted(volume) &&
+           annotate(d, volume, STORAGE_KEEP_DELETED, kept ? STR("true") : STR(""));
 }
 
-static bool look(void *ctx, struct object *o)
+static bool is_ours(const struct json *volume)
 {
-    struct disk *d = ctx;
+    return str_is(storage_annotation(volume, STORAGE_PROVISIONED_BY), STORAGE_LOCAL) && storage_node_of_volume(volume)[0];
+}
+
+static void reconcile_bound(struct disk *d, struct json *claim)
+{
+    const struct object *o = volume_of(d, claim);
     struct json *volume = object_json(o, d->a);
-    if (!volume || !str_is(storage_annotation(volume, STORAGE_PROVISIONED_BY), STORAGE_LOCAL))
-        return true;
-    struct object *claim = cache_get(d->u->claims, json_path_cstr(volume, "spec.claimRef.namespace"),
-                                     json_path_cstr(volume, "spec.claimRef.name"));
+    if (!is_ours(volume) || !str_is(json_path_str(volume, "status.phase"), "Bound") || !storage_reserved_for(volume, claim))
+        return;
+    bool changed = follow_class(d, volume, claim);
+    changed |= repeat_metadata(d, volume, claim);
+    changed |= !o->deleting && repeat_copy_options(d, volume, claim);
+    if (changed)
+        plan_update(d->p, ctl_object_path(d->a, NULL, "v1", "persistentvolumes", volume, NULL), volume, d->u->volumes);
+    else if (!o->deleting)
+        grow(d, volume, claim);
+}
+
+static bool waits_for_volume(const struct json *claim)
+{
+    return str_is(storage_annotation(claim, STORAGE_PROVISIONER), STORAGE_LOCAL) && !json_path_str(claim, "spec.volumeName").n;
+}
+
+static void reconcile_claim(struct disk *d, const struct object *o)
+{
+    struct json *claim = object_json(o, d->a);
+    const char *name = claim ? arena_printf(d->a, "pvc-%s", o->uid) : NULL;
+    const struct str node = storage_annotation(claim, STORAGE_SELECTED_NODE);
+    withdraw(d->u, d->key);
+    mem_free(map_remove(&d->u->waiting, str_of(d->key)));
+    if (!name)
+        return;
+    plan_report_failures(d->p, claim, STORAGE_LOCAL);
+    if (!waits_for_volume(claim)) {
+        reconcile_bound(d, claim);
+    } else if (o->deleting || cache_get(d->u->volumes, "", name)) {
+        return;
+    } else if (storage_clone_source(claim)[0]) {
+        provision_clone(d, claim, name);
+    } else if (node.n) {
+        read_node(d, node.p);
+        provision(d, claim, name);
+    }
+}
+
+static void reconcile_volume(struct disk *d, const struct object *o)
+{
+    struct json *volume = object_json(o, d->a);
     const char *phase = json_path_cstr(volume, "status.phase");
-    char *path = ctl_object_path(d->a, NULL, "v1", "persistentvolumes", volume, NULL);
-    if (d->object && path && cstr_eq(phase, "Bound") && follow_class(d, volume, object_json(claim, d->a), path))
-        return true;
-    if (o->deleting && !d->object)
+    const bool deletes = str_is(json_path_str(volume, "spec.persistentVolumeReclaimPolicy"), "Delete");
+    if (!is_ours(volume))
+        return;
+    if (!o->deleting) {
+        if (deletes && cstr_eq(phase, "Released"))
+            plan_delete(d->p, ctl_object_path(d->a, NULL, "v1", "persistentvolumes", volume, NULL), o, NULL, d->u->volumes);
+        return;
+    }
+    read_node(d, storage_node_of_volume(volume));
+    if (!d->object)
         let_go(d, volume);
-    else if (o->deleting && !cstr_eq(phase, "Bound") && !pool_of(d, storage_disk_id_of_volume(volume)) &&
-             str_is(json_path_str(volume, "spec.persistentVolumeReclaimPolicy"), "Delete"))
+    else if (deletes && !cstr_eq(phase, "Bound") && !pool_of(d, storage_disk_id_of_volume(volume)))
         tell(d, volume, "Warning", "VolumeFailedDelete",
              arena_printf(d->a, "its data disk is not ready on node %s. If the disk is gone for good, set the volume's "
                                 "persistentVolumeReclaimPolicy to Retain", d->node));
-    else if (!o->deleting && path && cstr_eq(phase, "Released") &&
-             str_is(json_path_str(volume, "spec.persistentVolumeReclaimPolicy"), "Delete"))
-        plan_delete(d->p, path, o, NULL, d->u->volumes);
-    else if (!o->deleting && claim && cstr_eq(phase, "Bound")) {
-        struct json *tree = object_json(claim, d->a);
-        provision_clones(d, claim);
-        if (!repeat_copy_options(d, volume, tree, path))
-            grow(d, volume, tree);
-    }
-    return true;
-}
-
-static bool count(void *ctx, struct object *o)
-{
-    struct disk *d = ctx;
-    const struct json *volume = object_json(o, d->a);
-    struct pool *pool = pool_of(d, storage_disk_id_of_volume(volume));
-    if (pool)
-        pool->given += storage_volume_size(volume);
-    return true;
 }
 
 static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p, struct err *err)
 {
-    struct locals *u = ctx;
+    struct disk d = {.u = ctx, .a = a, .p = p, .key = key};
     const char *ns, *name;
     int rc = controller_key(a, key, &ns, &name);
     if (rc < 0)
         return err_set(err, -rc, "key: %s", err_text(rc));
-    if (ns[0]) {
-        find_source(&(struct disk){.u = u, .a = a, .p = p}, cache_get(u->claims, ns, name));
-        return 0;
-    }
-    struct disk d = {.u = u, .a = a, .p = p, .node = name, .object = object_json(cache_get(u->nodes, "", name), a)};
-    d.data_disks = storage_disks_of_node(a, d.object);
-    d.capacities = storage_capacities_of_node(a, d.object);
-    d.pools.disk.path = storage_annotation(d.object, STORAGE_LOCAL_PATH);
-    d.pools.disk.capacity_bytes = storage_capacity(
-        d.capacities, STR(""), quantity_text_value(json_str(json_get(json_path(d.object, "status.allocatable"), "ephemeral-storage"))));
-    char *here = arena_printf(a, "node:%s", name);
-    if (here) {
-        cache_index_each(u->volumes, "storage", here, count, &d);
-        cache_index_each(u->volumes, "storage", here, look, &d);
-    }
-    cache_index_each(u->claims, "local", name, provision, &d);
+    if (ns[0])
+        reconcile_claim(&d, cache_get(d.u->claims, ns, name));
+    else
+        reconcile_volume(&d, cache_get(d.u->volumes, "", name));
     return 0;
 }
 
-/* ---- what changes concern which node ---- */
+/* ---- what changes concern which key ---- */
 
-/* Claims that wait for a volume of ours, by the node that the scheduler chose, or by their source. */
-static void index_claim(const struct json *claim, void (*emit)(void *, const char *), void *arg)
+/* Clones that wait for a volume of ours, by their source. */
+static void index_clone(const struct json *claim, void (*emit)(void *, const char *), void *arg)
 {
     struct arena a CLEANUP_ARENA;
     arena_init(&a, OBJECT_BYTES);
-    if (!str_is(storage_annotation(claim, STORAGE_PROVISIONER), STORAGE_LOCAL) || json_path_str(claim, "spec.volumeName").n)
-        return;
-    if (storage_clone_source(claim)[0])
+    if (storage_clone_source(claim)[0] && waits_for_volume(claim))
         emit(arg, arena_printf(&a, "%s/%s", json_path_cstr(claim, "metadata.namespace"), storage_clone_source(claim)));
-    else if (storage_annotation(claim, STORAGE_SELECTED_NODE).n)
-        emit(arg, json_cstr(json_get(json_path(claim, "metadata.annotations"), STORAGE_SELECTED_NODE)));
 }
 
-static void enqueue(void *unit, const char *node)
+static bool enqueue(void *unit, struct object *o)
+{
+    controller_enqueue_object(((struct locals *)unit)->unit.controller, o);
+    return true;
+}
+
+static void enqueue_with_clones(struct locals *u, struct object *claim)
 {
     struct arena a CLEANUP_ARENA;
-    arena_init(&a, 4096);
-    char *key = arena_printf(&a, "/%s", node);
-    if (key)
-        controller_enqueue(((struct locals *)unit)->unit.controller, key);
-}
-
-static void enqueue_node_of(void *unit, const struct json *volume)
-{
-    const struct json *node = json_get(json_path(volume, "metadata.labels"), STORAGE_LOCAL_NODE);
-    if (node)
-        enqueue(unit, json_cstr(node));
+    arena_init(&a, OBJECT_BYTES);
+    enqueue(u, claim);
+    cache_index_each(u->claims, "local", clones_of(&a, claim->namespace, claim->name), enqueue, u);
 }
 
 static void volume_changed(void *unit, struct object *old, struct object *new)
 {
+    struct locals *u = unit;
     struct arena a CLEANUP_ARENA;
     arena_init(&a, OBJECT_BYTES);
-    enqueue_node_of(unit, object_json(new ? new : old, &a));
+    const struct json *volume = object_read(new ? new : old, &a);
+    struct object *claim = cache_get(u->claims, json_path_cstr(volume, "spec.claimRef.namespace"),
+                                     json_path_cstr(volume, "spec.claimRef.name"));
+    if (local_ledger_update(&u->ledger, old, new))
+        enqueue_waiting(u, NULL, FREED_GATHER_MS);
+    if (claim)
+        enqueue_with_clones(u, claim);
     if (!new)
-        map_remove(&((struct locals *)unit)->told, str_of(old->uid));
-}
-
-static bool enqueue_clone(void *unit, struct object *claim)
-{
-    controller_enqueue_object(((struct locals *)unit)->unit.controller, claim);
-    return true;
+        map_remove(&u->told, str_of(old->uid));
+    else if (is_ours(volume))
+        enqueue(u, new);
 }
 
 static void claim_changed(void *unit, struct object *old, struct object *new)
 {
     struct locals *u = unit;
-    struct arena a CLEANUP_ARENA;
-    arena_init(&a, OBJECT_BYTES);
-    struct json *claim = object_json(new ? new : old, &a);
-    struct object *volume = cache_get(u->volumes, "", json_path_cstr(claim, "spec.volumeName"));
-    struct object *o = new ? new : old;
-    if (!storage_clone_source(claim)[0])
-        index_claim(claim, enqueue, unit);
-    else if (str_is(storage_annotation(claim, STORAGE_PROVISIONER), STORAGE_LOCAL))
-        enqueue_clone(unit, o);
-    cache_index_each(u->claims, "local", clones_of(&a, o->namespace, o->name), enqueue_clone, unit);
-    if (volume)
-        enqueue_node_of(unit, object_json(volume, &a));
+    enqueue_with_clones(u, new ? new : old);
     if (!new)
         map_remove(&u->told, str_of(old->uid));
 }
 
-static bool enqueue_node(void *unit, struct object *node)
-{
-    enqueue(unit, node->name);
-    return true;
-}
-
 static void class_changed(void *unit, struct object *old, struct object *new)
 {
+    struct locals *u = unit;
     struct arena a CLEANUP_ARENA;
     arena_init(&a, OBJECT_BYTES);
-    if (new && (!old || storage_keeps_deleted(object_json(old, &a)) != storage_keeps_deleted(object_json(new, &a))))
-        cache_each(((struct locals *)unit)->nodes, enqueue_node, unit);
+    if (new && (!old || !cstr_eq(old->uid, new->uid) ||
+                storage_keeps_deleted(object_json(old, &a)) != storage_keeps_deleted(object_read(new, &a))))
+        cache_each(u->claims, enqueue, u);
 }
 
-static bool same_disks(struct arena *a, const struct object *old, const struct object *new)
+static bool enqueue_if_deleting(void *unit, struct object *volume)
 {
-    const struct json *was = object_read(old, a), *is = object_read(new, a);
-    return str_eq(storage_annotation(was, DATA_DISKS_ANNOTATION), storage_annotation(is, DATA_DISKS_ANNOTATION)) &&
-           str_eq(storage_annotation(was, STORAGE_NODE_ENCRYPTS), storage_annotation(is, STORAGE_NODE_ENCRYPTS)) &&
-           str_eq(storage_annotation(was, STORAGE_CAPACITY_ANNOTATION), storage_annotation(is, STORAGE_CAPACITY_ANNOTATION));
+    return !volume->deleting || enqueue(unit, volume);
 }
 
-/* Its heartbeats are no news. */
+static bool same_annotation(const struct json *was, const struct json *is, const char *key)
+{
+    return str_eq(storage_annotation(was, key), storage_annotation(is, key));
+}
+
+/* Its heartbeats are no news, and its capacity, which changes with each volume, is news only to those that wait. */
 static void node_changed(void *unit, struct object *old, struct object *new)
 {
+    struct locals *u = unit;
     struct arena a CLEANUP_ARENA;
     arena_init(&a, OBJECT_BYTES);
-    if (!old || !new || !same_disks(&a, old, new))
-        ctl_enqueue_self(unit, old, new);
+    const char *name = (new ? new : old)->name, *here = arena_printf(&a, "node:%s", name);
+    const struct json *was = object_read(old, &a), *is = object_read(new, &a);
+    const bool other_disks = !was || !is || !same_annotation(was, is, DATA_DISKS_ANNOTATION);
+    if (other_disks && here)
+        cache_index_each(u->volumes, "storage", here, enqueue_if_deleting, u);
+    if (other_disks || !same_annotation(was, is, STORAGE_NODE_ENCRYPTS) || !same_annotation(was, is, STORAGE_LOCAL_PATH) ||
+        !same_annotation(was, is, STORAGE_CAPACITY_ANNOTATION))
+        enqueue_waiting(u, name, 0);
 }
 
-static void done(struct ctl_unit *u)
+static void done(struct ctl_unit *unit)
 {
-    map_done(&((struct locals *)u)->told, NULL);
+    struct locals *u = (struct locals *)unit;
+    map_done(&u->told, NULL);
+    map_done(&u->waiting, mem_free);
+    local_ledger_done(&u->ledger);
 }
 
 int local_volumes_start(struct ctl *c)
@@ -592,6 +654,6 @@ int local_volumes_start(struct ctl *c)
     if (rc == 0)
         rc = ctl_unit_listen(unit, "/api/v1/nodes", node_changed, &u->nodes);
     if (rc == 0)
-        rc = cache_index_add(u->claims, "local", index_claim);
+        rc = cache_index_add(u->claims, "local", index_clone);
     return rc < 0 ? rc : cache_index_add(u->volumes, "storage", storage_index_volume);
 }

@@ -91,6 +91,13 @@ static void read_copy(struct repair *r)
 void repair_read_files(struct repair *r)
 {
     const struct str consistent = json_path_str(r->arguments, "consistent");
+    const char *record = deleted_volumes_record(r->server->node->deleted_volumes,
+                                                json_path_str(r->arguments, "path"));
+    if (record) {
+        buf_puts(&r->first, record);
+        repair_end(r, 0, "");
+        return;
+    }
     json_set_bool(&r->arena, r->arguments, "protectKeys",
                   !str_is(json_path_str(r->arguments, "administrator"), "true"));
     if (str_is(consistent, "true")) {

@@ -1,11 +1,13 @@
 /* Which deleted volumes stay, and which go. See deleted.h. */
 #include "node/kubelet/volumes/deleted.h"
 
+#include "kube/volume/claim_metadata.h"
 #include "kube/volume/data_disks.h"
 #include "kube/volume/deleted_volumes.h"
 #include "kube/volume/storage.h"
 #include "kube/volume/volume_encryption.h"
 #include "lib/base/limits.h"
+#include "lib/port/deleted_volume_metadata.h"
 #include "node/kubelet/volumes/deleted_int.h"
 
 /* ---- disks ---- */
@@ -108,6 +110,15 @@ bool deleted_volumes_takes(const struct json *volume)
            str_is(json_path_str(volume, "spec.persistentVolumeReclaimPolicy"), "Delete");
 }
 
+static void add_metadata(struct arena *a, struct json *record, const struct json *volume)
+{
+    const struct str text = storage_annotation(volume, STORAGE_CLAIM_METADATA);
+    struct json *metadata;
+    if (text.n && json_parse(a, text, NULL, &metadata, NULL) == 0 &&
+        strlen(node_json_text(a, metadata)) <= DELETED_VOLUME_METADATA_MAX_BYTES)
+        json_set(a, record, "metadata", metadata);
+}
+
 void deleted_volumes_keep(struct deleted_volumes *d, const struct json *volume,
                           runtime_done_fn *done, void *ctx)
 {
@@ -127,12 +138,12 @@ void deleted_volumes_keep(struct deleted_volumes *d, const struct json *volume,
                            ? json_path_cstr(volume, "spec.local.path")
                            : arena_printf(&a, "%s/%s", d->node->o.volumes_dir,
                                           json_path_cstr(volume, "metadata.name"));
+    if (strlen(node_json_text(&a, record)) > DELETED_VOLUME_RECORD_MAX_BYTES)
+        record = json_new(&a, JSON_OBJECT);
+    add_metadata(&a, record, volume);
     const char *text = node_json_text(&a, record);
     request(d, &(struct deleted_request){.action = DELETED_VOLUME_KEEP, .done = done, .ctx = ctx},
-            str_of(path ? path : ""),
-            a.failed                                         ? ""
-            : strlen(text) > DELETED_VOLUME_RECORD_MAX_BYTES ? "{}"
-                                                             : text);
+            str_of(path ? path : ""), a.failed ? "" : text);
 }
 
 void deleted_volumes_purge(struct deleted_volumes *d, const char *path, runtime_done_fn *done,
@@ -149,6 +160,19 @@ void deleted_volumes_purge(struct deleted_volumes *d, const char *path, runtime_
                 return;
             }
     done(ctx, &(struct runtime_result){-E_NOT_FOUND, "there is no such deleted volume"});
+}
+
+const char *deleted_volumes_record(const struct deleted_volumes *d, struct str path)
+{
+    const struct str suffix = STR(DELETED_VOLUME_RECORD_SUFFIX);
+    const struct deleted_disk *disk =
+        str_ends(path, suffix) ? find_disk(d, directory_of(path)) : NULL;
+    const struct deleted_volume *v;
+    if (disk)
+        LIST_EACH (v, &disk->volumes, link)
+            if (str_is(str_make(path.p, path.n - suffix.n), v->path))
+                return v->record;
+    return NULL;
 }
 
 void deleted_volumes_changed(struct deleted_volumes *d, const char *path)

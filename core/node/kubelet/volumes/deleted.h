@@ -33,6 +33,8 @@ void deleted_volumes_keep(struct deleted_volumes *d, const struct json *volume,
 /* At the owner's request. path: with DELETED_VOLUME_SUFFIX. */
 void deleted_volumes_purge(struct deleted_volumes *d, const char *path, runtime_done_fn *done,
                            void *ctx);
+/* path: with DELETED_VOLUME_RECORD_SUFFIX. Returns its JSON, borrowed for this turn, or NULL. */
+const char *deleted_volumes_record(const struct deleted_volumes *d, struct str path);
 /* Files were removed at that path, which may lie in a deleted volume. */
 void deleted_volumes_changed(struct deleted_volumes *d, const char *path);
 

@@ -15,7 +15,7 @@ static void put_disk(const struct deleted_disk *disk, struct arena *a, const str
     LIST_EACH (v, &disk->volumes, link) {
         struct json *record;
         if (!v->purge_reason && !deleted_volume_is_expired(disk->owner, v) &&
-            json_parse(a, str_of(v->record), NULL, &record, NULL) == 0)
+            json_parse(a, str_of(v->summary), NULL, &record, NULL) == 0)
             json_set_key(a, all, str_of(v->path), record);
     }
 }

@@ -24,6 +24,7 @@ void deleted_volume_free(struct deleted_volume *v)
         return;
     list_remove(&v->link);
     mem_free(v->record);
+    mem_free(v->summary);
     mem_free(v);
 }
 
@@ -66,6 +67,13 @@ static struct deleted_volume *add(struct deleted_disk *disk, struct arena *a, co
     const size_t size = strlen(path) + 1;
     struct deleted_volume *v = mem_zalloc(sizeof *v + size);
     if (!v || !(v->record = mem_strdup(node_json_text(a, record)))) {
+        mem_free(v);
+        return NULL;
+    }
+    if (json_remove(record, "metadata"))
+        json_set_bool(a, record, "hasMetadata", true);
+    if (!(v->summary = mem_strdup(node_json_text(a, record)))) {
+        mem_free(v->record);
         mem_free(v);
         return NULL;
     }

@@ -14,8 +14,9 @@ struct deleted_volume {
     const char *purge_reason; /* NULL: it stays */
     bool superseded;          /* its PersistentVolume has another directory */
     bool listed;
-    char *record; /* its member of the annotation */
-    char path[];  /* without a suffix */
+    char *record;  /* without its age */
+    char *summary; /* its member of the annotation */
+    char path[];   /* without a suffix */
 };
 
 /* For DELETED_VOLUME_KEEP or DELETED_VOLUME_PURGE. */

@@ -19,6 +19,9 @@ enum {
     MISSED_PAUSE_MS = 5000,
 };
 
+#define BY_DIRECTORY "directory" /* an ordered index: one of these, and the directory */
+enum { ENCRYPTED = 'e', PLAIN = 'p' };
+
 struct volume_keys {
     struct node *node;
     struct cache_listener *volumes_listener, *node_listener;
@@ -33,8 +36,6 @@ struct volume_keys {
 
 struct volume_walk {
     struct node *node;
-    struct arena *arena;
-    struct json *wanted;
     const struct json *problems;
 };
 
@@ -145,16 +146,26 @@ static void operated(void *ctx, const struct operation_result *r)
         node_pods_wake(k->node);
 }
 
-static bool add_wanted(void *ctx, struct object *o)
+static void index_directory(const struct json *volume, void (*emit)(void *, const char *),
+                            void *arg)
 {
-    const struct volume_walk *w = ctx;
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    const struct str directory = directory_of(w->node, object_read(o, &a));
-    if (directory.n && !json_get_str(w->wanted, directory))
-        json_set_key(w->arena, w->wanted, arena_str(w->arena, directory),
-                     json_new(w->arena, JSON_OBJECT));
-    return true;
+    const char *path = json_path_cstr(volume, "spec.local.path"), *slash = strrchr(path, '/');
+    if (slash && slash != path)
+        emit(arg, arena_printf(&a, "%c%.*s", storage_is_encrypted(volume) ? ENCRYPTED : PLAIN,
+                               (int)(slash - path), path));
+}
+
+/* Visits each directory of volumes, not each volume. */
+static void add_wanted(const struct node *n, struct arena *a, struct json *wanted)
+{
+    const struct cache *volumes = disks_volumes(n->disks);
+    for (const char *at = ""; at && (at = cache_index_from(volumes, BY_DIRECTORY, at));) {
+        if (at[0] == ENCRYPTED || volume_keys_encryption(n, NULL))
+            json_set_key(a, wanted, arena_str(a, str_of(at + 1)), json_new(a, JSON_OBJECT));
+        at = arena_printf(a, "%s\x01", at);
+    }
 }
 
 static void operate(void *ctx)
@@ -164,9 +175,9 @@ static void operate(void *ctx)
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_REQUEST_ARENA);
     struct json *arguments = json_new(&a, JSON_OBJECT);
-    struct volume_walk walk = {k->node, &a, json_object_at(&a, arguments, "wanted"), NULL};
-    cache_each(disks_volumes(k->node->disks), add_wanted, &walk);
-    k->in_use |= json_count(walk.wanted) > 0;
+    struct json *wanted = json_object_at(&a, arguments, "wanted");
+    add_wanted(k->node, &a, wanted);
+    k->in_use |= json_count(wanted) > 0;
     k->running = true;
     k->again = false;
     const int rc = a.failed
@@ -236,7 +247,9 @@ int volume_keys_new(struct node *n, struct volume_keys **ret_keys)
                                                                .subject = "list of locked volumes",
                                                                .ready = writer_ready,
                                                                .ctx = k});
-    int rc = cache_listen(disks_volumes(n->disks), &volumes, k, &k->volumes_listener);
+    int rc = cache_index_add_ordered(disks_volumes(n->disks), BY_DIRECTORY, index_directory);
+    if (rc == 0)
+        rc = cache_listen(disks_volumes(n->disks), &volumes, k, &k->volumes_listener);
     if (rc < 0 || (rc = cache_listen(n->self, &self, k, &k->node_listener)) < 0) {
         volume_keys_free(k);
         return rc;

@@ -20,6 +20,8 @@
 
 enum { MIB = 1 << 20, HOST_SHARE_OF_MARGIN = 4, MESSAGE_BYTES = 512 };
 enum { SLOW_PAUSE_MS = 30 * 1000, PAUSE_PER_SLOW_MS = 300 };
+/* A measurement visits every volume, so changes of volumes are gathered for this long for each. */
+enum { GATHER_MS_PER_VOLUME = 20, GATHER_MIN_VOLUMES = 10, GATHER_MAX_MS = 10 * 1000 };
 /* A published capacity lies up to two steps below the measured one, so that it seldom changes. */
 enum { STEPS_IN_UNGRANTED = 32, MAX_STEP_BYTES = 1 << 30 };
 /* What volumes may write between two measurements: this share of the disk, but no less. */
@@ -43,6 +45,7 @@ struct volume_space {
     struct cache *volumes;
     struct cache_listener *volumes_listener, *self_listener;
     struct loop_task task;
+    struct loop_timer gathering;
     struct node_writer writer;
     struct machine_usage usage;
     bool connected;
@@ -226,6 +229,16 @@ static bool agrees_with_deleted_volumes(const struct disk *d, const struct disk_
     return !deleted_volumes_busy(deleted, d->directory);
 }
 
+static void measure_soon(struct volume_space *s)
+{
+    const int64_t count = (int64_t)cache_count(s->volumes);
+    if (count < GATHER_MIN_VOLUMES)
+        loop_defer(s->node->loop, &s->task);
+    else if (!loop_timer_armed(&s->gathering))
+        loop_timer_set(s->node->loop, &s->gathering,
+                       clamp(count * GATHER_MS_PER_VOLUME, 0, GATHER_MAX_MS));
+}
+
 static void measured(void *ctx, const struct runtime_result *r, const struct disk_space *space)
 {
     struct disk *d = ctx;
@@ -234,7 +247,7 @@ static void measured(void *ctx, const struct runtime_result *r, const struct dis
     d->busy = false;
     d->responded = true;
     if (d->outdated)
-        loop_defer(s->node->loop, &s->task);
+        measure_soon(s);
     if (!space || space->slow)
         d->due_ms = now_ms + clamp((now_ms - d->began_ms) * PAUSE_PER_SLOW_MS, SLOW_PAUSE_MS,
                                    space ? INT32_MAX : SLOW_PAUSE_MS);
@@ -339,7 +352,7 @@ static void outdate(void *ctx)
     s->system.outdated = true;
     for (map_iter_init(&s->data_disks, &it); map_iter_next(&s->data_disks, &it, NULL, &value);)
         ((struct disk *)value)->outdated = true;
-    loop_defer(s->node->loop, &s->task);
+    measure_soon(s);
 }
 
 void volume_space_invalidate(struct volume_space *s)
@@ -419,6 +432,7 @@ int volume_space_new(struct node *n, struct cache *volumes, struct volume_space 
     s->volumes = volumes;
     s->system = (struct disk){.owner = s, .space.host = {-1, -1}};
     loop_task_init(&s->task, measure_all, s);
+    loop_timer_init(&s->gathering, measure_all, s);
     node_writer_init(&s->writer, &(struct node_writer_options){.client = n->client,
                                                                .node_name = n->o.node_name,
                                                                .subject = "capacity for volumes",
@@ -449,6 +463,7 @@ void volume_space_free(struct volume_space *s)
     cache_unlisten(s->volumes_listener);
     cache_unlisten(s->self_listener);
     loop_task_cancel(&s->task);
+    loop_timer_cancel(s->node->loop, &s->gathering);
     map_done(&s->data_disks, disk_free);
     mem_free(s->system.directory);
     mem_free(s);

@@ -1,6 +1,6 @@
 // The deleted volumes that nodes keep, as core/kube/volume/deleted_volumes.h describes them.
 import { request, requestJson, toApiError } from "./client";
-import { NODE_LABEL } from "./repair";
+import { NODE_LABEL, repair } from "./repair";
 import { claims, pathOf, volumes } from "./resources";
 import type { Claim, KubeNode } from "./types";
 
@@ -20,6 +20,12 @@ export interface DeletedVolume {
   capacity?: string;
   deleted?: string;
   encrypted?: boolean;
+  hasMetadata?: boolean;
+}
+
+interface KeptMetadata {
+  labels?: Record<string, string>;
+  annotations?: Record<string, string>;
 }
 
 function annotation<T>({ metadata }: KubeNode, name: string): [string, T][] {
@@ -39,16 +45,30 @@ export function deletedVolumesOf(node: KubeNode): DeletedVolume[] {
   }));
 }
 
+/** See core/kube/volume/claim_metadata.h. */
+async function keptMetadata({ node, path, hasMetadata }: DeletedVolume): Promise<KeptMetadata> {
+  if (!hasMetadata) return {};
+  const query = { path: `${path}${DELETED_SUFFIX}.json` };
+  const record: { metadata?: KeptMetadata } = await (
+    await repair(node.metadata.name, "readfiles", { query })
+  ).json();
+  return { labels: record.metadata?.labels, annotations: record.metadata?.annotations };
+}
+
 /** The claim comes first, so that this can be repeated after any failure. */
 export async function undelete(
-  { node, name, path, encrypted, storageClassName = "", accessModes = ["ReadWriteOnce"] }: DeletedVolume,
+  volume: DeletedVolume,
   claim: { namespace: string; name: string },
   storage: string,
 ): Promise<void> {
+  const { node, name, path, encrypted, storageClassName = "", accessModes = ["ReadWriteOnce"] } = volume;
   const common = { storageClassName, accessModes };
   await request(pathOf(claims, { namespace: claim.namespace }), {
     method: "POST",
-    body: { metadata: claim, spec: { ...common, volumeName: name, resources: { requests: { storage } } } },
+    body: {
+      metadata: { ...(await keptMetadata(volume)), ...claim },
+      spec: { ...common, volumeName: name, resources: { requests: { storage } } },
+    },
   }).catch(async (error) => {
     if (toApiError(error).code !== 409) throw error;
     if ((await requestJson<Claim>(pathOf(claims, claim))).spec.volumeName !== name)

@@ -226,6 +226,97 @@ static void a_clone_waits_for_its_stored_format(void **state)
     }
 }
 
+static void large_claims_of_one_namespace_hold_up_no_other(void **state)
+{
+    struct unit_fixture f;
+    (void)state;
+    unit_open(&f);
+    unit_start(&f, local_volumes_start);
+    unit_list(&f, CLASSES, 10, CLASS);
+    unit_list(&f, NODES, 10, NODE);
+    unit_list(&f, VOLUMES, 10, "");
+    unit_list_large(&f, CLAIMS,
+                    "{\"metadata\":{\"name\":\"c#\",\"namespace\":\"red\",\"uid\":\"u#\",\"finalizers\":[@],\"annotations\":{"
+                    "\"volume.kubernetes.io/storage-provisioner\":\"machine.keelson.dev/local\",\"volume.kubernetes.io/selected-node\":"
+                    "\"n1\"}},\"spec\":{\"storageClassName\":\"local\"}}", 30, 200 * 1024);
+    unit_event(&f, CLAIMS, "ADDED", claim("a", "1Gi", ""));
+    const struct script_call *c = unit_write(&f, "POST", VOLUMES);
+    assert_non_null(c);
+    assert_non_null(strstr(c->body, "\"name\":\"pvc-u-a\""));
+    unit_close(&f);
+}
+
+static void a_volume_that_is_refused_takes_no_room(void **state)
+{
+    struct unit_fixture f;
+    (void)state;
+    open_with(&f, NODE, "", claim("a", "6Gi", ""));
+    for (int i = 0; i < 12; i++) { /* until its backoff is long */
+        unit_pass(&f, 5 << i);
+        script_answer(unit_write(&f, "POST", VOLUMES), 422, "{\"message\":\"denied\"}");
+    }
+    unit_event(&f, CLAIMS, "ADDED", claim("b", "6Gi", ""));
+    const struct script_call *c = unit_write(&f, "POST", VOLUMES);
+    assert_non_null(c);
+    assert_non_null(strstr(c->body, "\"name\":\"pvc-u-b\""));
+    assert_non_null(strstr(f.events, "cannot create the volume: denied"));
+    unit_close(&f);
+}
+
+static void a_claim_grows_once_another_volume_has_gone(void **state)
+{
+    static const char other[] =
+        "{\"metadata\":{\"name\":\"other\",\"resourceVersion\":\"11\",\"labels\":{\"machine.keelson.dev/node\":\"n1\"}},"
+        "\"spec\":{\"capacity\":{\"storage\":\"5Gi\"}}}";
+    struct unit_fixture f;
+    (void)state;
+    open_with(&f, NODE, other, claim("old", "6Gi", ",\"volumeName\":\"pvc-u-old\""));
+    unit_event(&f, VOLUMES, "ADDED", volume("5Gi", "", "Bound"));
+    assert_null(unit_write(&f, "PUT", VOLUMES));
+    unit_event(&f, VOLUMES, "DELETED", other);
+    unit_pass(&f, 1000);
+    assert_non_null(unit_write(&f, "PUT", VOLUMES "/pvc-u-old"));
+    unit_close(&f);
+}
+
+static void a_claim_without_its_class_waits_for_it(void **state)
+{
+    struct unit_fixture f;
+    (void)state;
+    open_with(&f, NODE, "", "");
+    unit_event(&f, CLASSES, "DELETED", CLASS);
+    unit_event(&f, CLAIMS, "ADDED", claim("a", "1Gi", ""));
+    assert_null(unit_write(&f, "POST", VOLUMES));
+    assert_non_null(strstr(f.events, "StorageClass does not exist"));
+    unit_event(&f, CLASSES, "ADDED", CLASS);
+    assert_non_null(unit_write(&f, "POST", VOLUMES));
+    unit_close(&f);
+}
+
+static void metadata_is_kept_only_once_no_node_can_roll_back(void **state)
+{
+    struct unit_fixture f;
+    uint32_t format = 4;
+    (void)state;
+    unit_open(&f);
+    f.ctl.format = (struct stored_format){.current = format_at, .ctx = &format};
+    unit_start(&f, local_volumes_start);
+    unit_list(&f, CLASSES, 10, "");
+    unit_list(&f, NODES, 10, NODE);
+    unit_list(&f, VOLUMES, 10,
+              "{\"metadata\":{\"name\":\"v\",\"labels\":{\"machine.keelson.dev/node\":\"n1\"},\"annotations\":{"
+              "\"pv.kubernetes.io/provisioned-by\":\"machine.keelson.dev/local\",\"machine.keelson.dev/keep-deleted\":\"true\"}},"
+              "\"spec\":{\"claimRef\":{\"name\":\"a\",\"namespace\":\"x\"}},\"status\":{\"phase\":\"Bound\"}}");
+    unit_list(&f, CLAIMS, 10, "{\"metadata\":{\"name\":\"a\",\"namespace\":\"x\",\"labels\":{\"app\":\"db\"}},\"spec\":{\"volumeName\":\"v\"}}");
+    assert_null(unit_write(&f, "PUT", VOLUMES));
+    format = 5;
+    unit_pass(&f, 60 * 1000);
+    const struct script_call *c = unit_write(&f, "PUT", VOLUMES);
+    assert_non_null(c);
+    assert_non_null(strstr(c->body, "claim-metadata\":\"{\\\"labels\\\":{\\\"app\\\":\\\"db\\\"}"));
+    unit_close(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -237,6 +328,11 @@ int main(void)
         cmocka_unit_test(a_claim_grows_while_there_is_room),
         cmocka_unit_test(a_volume_is_encrypted_as_requested_or_not_created),
         cmocka_unit_test(a_clone_waits_for_its_stored_format),
+        cmocka_unit_test(large_claims_of_one_namespace_hold_up_no_other),
+        cmocka_unit_test(a_volume_that_is_refused_takes_no_room),
+        cmocka_unit_test(a_claim_grows_once_another_volume_has_gone),
+        cmocka_unit_test(a_claim_without_its_class_waits_for_it),
+        cmocka_unit_test(metadata_is_kept_only_once_no_node_can_roll_back),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -413,6 +413,43 @@ static void a_change_costs_the_same_with_ten_times_the_stock(void **state)
     compare(cases, sizeof cases / sizeof cases[0], 50);
 }
 
+/* ---- local volumes, all on one node ---- */
+
+static int local_claims;
+
+static void local_claim(int unused)
+{
+    (void)unused;
+    echo_change("persistentvolumeclaims", "ADDED",
+                NAMED("l%d") ",'annotations':{'volume.kubernetes.io/selected-node':'n'}},'spec':{"
+                             "'storageClassName':'local','accessModes':['ReadWriteOnce'],"
+                             "'resources':{'requests':{'storage':'1Mi'}}}}",
+                local_claims++);
+}
+
+static void local_stock(int size)
+{
+    echo_change("storageclasses", "ADDED",
+                "{'metadata':{'name':'local'},'provisioner':'machine.keelson.dev/local'}");
+    echo_change("nodes", "ADDED",
+                "{'metadata':{'name':'n','annotations':{'machine.keelson.dev/volumes':'/v'}},"
+                "'status':{'allocatable':{'ephemeral-storage':'10Gi'},'conditions':[{'type':"
+                "'Ready','status':'True'}]}}");
+    echo_change("leases", "ADDED",
+                "{'metadata':{'namespace':'kube-node-lease','name':'n','annotations':{"
+                "'machine.keelson.dev/disk-id':'id'}}}");
+    for (local_claims = 0; local_claims < size; echo_settle(0))
+        local_claim(0);
+}
+
+static void a_local_claim_costs_the_same_on_a_node_with_ten_times_the_volumes(void **state)
+{
+    static const struct echo_case cases[] = {
+        {"a local claim", local_claim, "\"volumeName\":\"pvc-l", local_stock}};
+    (void)state;
+    compare(cases, sizeof cases / sizeof cases[0], 30);
+}
+
 /* ---- CSI volumes, ten on each node ---- */
 
 static int csi_claims;
@@ -572,6 +609,7 @@ int main(void)
         cmocka_unit_test(a_change_costs_the_same_in_a_workload_ten_times_as_large),
         cmocka_unit_test(a_change_costs_the_same_with_ten_times_the_stock),
         cmocka_unit_test(a_csi_claim_costs_the_same_among_a_thousand_as_among_a_hundred),
+        cmocka_unit_test(a_local_claim_costs_the_same_on_a_node_with_ten_times_the_volumes),
         cmocka_unit_test(deleting_many_costs_the_same_for_each),
         cmocka_unit_test(of_too_many_ended_pods_the_oldest_goes),
         cmocka_unit_test(requests_for_pod_certificates_do_not_pile_up),
