@@ -20,7 +20,8 @@ struct deleted_volume {
     bool listed;
     bool replaced;   /* by a restore (replaced.h); it is not in the annotation */
     char *undo_part; /* NULL unless an undo would bring it back */
-    char *record;    /* its member of the annotation */
+    char *record;    /* without its age */
+    char *summary;   /* its member of the annotation */
     char path[];     /* without a suffix */
 };
 
