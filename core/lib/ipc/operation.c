@@ -1,32 +1,84 @@
 /* The caller's side of privileged operations. See operation.h. */
 #include "lib/ipc/operation.h"
 
+#include "lib/codec/utf8.h"
 #include "lib/port/fd.h"
 #include "lib/port/file.h"
 
 enum { ARENA_MAX_BYTES = 32 * OPERATION_JSON_MAX_BYTES };
+enum { FILE_MAX_BYTES = 4 * OPERATION_JSON_MAX_BYTES }; /* a result may be longer than arguments */
+
+/* A file name is bytes, and JSON is UTF-8. Any other argument travels as {BYTES_KEY: base64}. */
+#define BYTES_KEY "$bytes"
+
+static const struct json *encode_bytes(struct arena *a, const struct json *arguments)
+{
+    struct json *copy = NULL;
+    for (const struct json *m = json_first(arguments); m; m = m->next) {
+        const struct str bytes = json_str(m);
+        if (utf8_valid(bytes))
+            continue;
+        char *text = arena_alloc(a, base64_encoded_size(bytes.n));
+        if (!text || (!copy && !(copy = json_clone(a, arguments))))
+            return NULL;
+        json_set_str(a, json_set_key(a, copy, m->key, json_new(a, JSON_OBJECT)), BYTES_KEY,
+                     str_make(text, base64_encode(text, bytes.p, bytes.n)));
+    }
+    return copy ? copy : arguments;
+}
+
+static int decode_bytes(struct arena *a, struct json *root, struct err *err)
+{
+    for (struct json *m = json_first(root); m; m = m->next) {
+        const struct str text = json_str(json_get(m, BYTES_KEY));
+        char *bytes = text.n ? arena_zalloc(a, text.n + 4) : NULL;
+        size_t n;
+        if (!text.n)
+            continue;
+        if (!bytes || base64_decode(bytes, &n, text) < 0)
+            return err_set(err, E_SYNTAX, "operation data has malformed bytes");
+        m->type = JSON_STRING;
+        m->string = str_make(bytes, n);
+    }
+    return 0;
+}
 
 int operation_read_json(struct arena *a, int fd, struct json **ret_root, struct err *err)
 {
     struct str text;
-    const int rc = fd_read_all(fd, OPERATION_JSON_MAX_BYTES, a, &text, err);
+    int rc = fd_read_all(fd, FILE_MAX_BYTES, a, &text, err);
     if (rc == -E_BAD_REQUEST || rc == -E_TOO_LARGE)
         return err_set(err, E_TOO_LARGE, "operation data must be a file of at most %d bytes",
-                       OPERATION_JSON_MAX_BYTES);
-    return rc < 0 ? err_wrap(err, rc, "operation data") : json_parse(a, text, NULL, ret_root, err);
+                       FILE_MAX_BYTES);
+    if (rc < 0)
+        return err_wrap(err, rc, "operation data");
+    rc = json_parse(a, text, NULL, ret_root, err);
+    return rc < 0 ? rc : decode_bytes(a, *ret_root, err);
+}
+
+static int write_json(const struct json *root, size_t max_bytes, int *ret_fd, struct err *err)
+{
+    struct buf text;
+    buf_init(&text, max_bytes);
+    if (root)
+        json_write(&text, root);
+    int rc = text.failed ? err_set(err, E_TOO_LARGE, "operation data exceeds %zu bytes", max_bytes)
+                         : file_memory("operation", root ? buf_str(&text) : STR("{}"), ret_fd, err);
+    buf_done(&text);
+    return rc;
 }
 
 int operation_write_json(const struct json *root, int *ret_fd, struct err *err)
 {
-    struct buf text;
-    buf_init(&text, OPERATION_JSON_MAX_BYTES);
-    if (root)
-        json_write(&text, root);
-    int rc = text.failed ? err_set(err, E_TOO_LARGE, "operation data exceeds %d bytes",
-                                   OPERATION_JSON_MAX_BYTES)
-                         : file_memory("operation", root ? buf_str(&text) : STR("{}"), ret_fd, err);
-    buf_done(&text);
-    return rc;
+    return write_json(root, FILE_MAX_BYTES, ret_fd, err);
+}
+
+static int write_arguments(const struct json *arguments, int *ret_fd)
+{
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, ARENA_MAX_BYTES);
+    const struct json *encoded = encode_bytes(&a, arguments);
+    return a.failed ? -E_NOMEM : write_json(encoded, OPERATION_JSON_MAX_BYTES, ret_fd, NULL);
 }
 
 static struct operation_pending *find_pending(struct operation_client *c, uint32_t id)
@@ -44,11 +96,10 @@ static int request(void *self, enum machine_operation operation, const struct js
     struct operation_pending *p = find_pending(c, 0);
     unsigned char buffer[64];
     struct imsg_out m;
-    struct err err = {0};
     int arguments_fd;
     if (!p)
         return -E_BUSY;
-    int rc = operation_write_json(arguments, &arguments_fd, &err);
+    int rc = write_arguments(arguments, &arguments_fd);
     if (rc < 0)
         return rc;
     c->last_id = c->last_id % INT32_MAX + 1;

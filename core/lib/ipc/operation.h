@@ -7,6 +7,7 @@
  * Request: the message's ID, VALUE: the operation; descriptors: the arguments, then an input file.
  * Response: the same ID, VALUE: 0 or E_*, TEXT; descriptors: the result, then an output file.
  * Arguments and result are files in memory, which the supervisor passes on without reading them.
+ * A string that is a member of the arguments themselves need not be UTF-8.
  */
 #ifndef LINK_OPERATION_H
 #define LINK_OPERATION_H
@@ -53,7 +54,8 @@ bool operation_client_receive(struct operation_client *c, struct imsg_in *m);
 /* Parses a file of arguments or results. */
 int operation_read_json(struct arena *a, int fd, struct json **ret_root,
                         struct err *err) MUST_CHECK;
-/* Creates one. root NULL: an empty object. */
+/* Creates one of a result, which may have four times OPERATION_JSON_MAX_BYTES. root NULL: an empty
+ * object. */
 int operation_write_json(const struct json *root, int *ret_fd, struct err *err) MUST_CHECK;
 
 #endif

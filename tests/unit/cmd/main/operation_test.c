@@ -179,6 +179,22 @@ static void arguments_results_and_files_arrive_and_no_descriptor_leaks(void **st
     assert_int_equal(count_descriptors(), before);
 }
 
+static void an_argument_need_not_be_utf_8(void **state)
+{
+    struct outcome o = {0};
+    struct imsg_in m;
+    struct json *arguments = parse("{\"first\":1}"), *received;
+    (void)state;
+    json_set_cstr(&arena, arguments, "path", "caf\xe9");
+    json_set_cstr(&arena, arguments, "last", "text");
+    assert_int_equal(
+        operations.request(operations.self, OPERATION_READ_FILES, arguments, -1, finished, &o), 0);
+    assert_int_equal(imsg_recv(sup.roles[ROLE_NODE].control_fd, buffer, sizeof buffer, &m), 0);
+    assert_int_equal(operation_read_json(&arena, m.fds[0], &received, &err), 0);
+    imsg_close_fds(&m);
+    assert_true(json_equal(received, arguments));
+}
+
 static void only_its_callers_may_request_it_and_only_where_it_applies(void **state)
 {
     struct outcome o = {0};
@@ -262,6 +278,7 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         TEST(every_operation_has_its_own_name_and_a_time_limit),
         TEST(arguments_results_and_files_arrive_and_no_descriptor_leaks),
+        TEST(an_argument_need_not_be_utf_8),
         TEST(only_its_callers_may_request_it_and_only_where_it_applies),
         TEST(a_child_that_dies_fails_the_operation),
         TEST(a_child_that_hangs_keeps_its_place_until_it_is_gone),
