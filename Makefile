@@ -365,6 +365,9 @@ $(call prog,tests/fault/attach_test.c tests/fault/attach_random_test.c): $(call 
 # The same for a guest, whose kernel has every tunnel and IPVS.
 $(BUILD)/deaths_test: $(patsubst %,$(BUILD)/obj/tests/fault/%.o,deaths_test two_nodes) $(below_ship)
 	@$(call LINK_ship,-s $^)
+# For tests/lib/restic_steps.py.
+$(BUILD)/restic_step: $(BUILD)/obj/tests/fault/restic_step.o $(below_ship)
+	@$(call LINK_ship,-s $^)
 # For tests/lib/hardening.py.
 hardened-programs: all $(TOOLS) $(BUILD)/planted_errors
 $(BUILD)/planted_errors: $(BUILD)/obj/tests/fault/planted_errors.o $(BUILD)/core_base.a
@@ -432,7 +435,7 @@ test-long:
 	@$(call check_only,$(LONG)) $(call check_number,MINUTES)
 	@image/prerequisites test-system
 	+@$(if $(filter tests/sim/%,$(LONG)),$(call build,$(SIMULATORS)))
-	+@$(if $(filter-out tests/sim/%,$(LONG)),$(call build,all $(if $(filter tests/cluster/%,$(LONG)),asan $(BUILD)/counted/keelson) $(BUILD)/deaths_test,$(BUILD)/keelson.img))
+	+@$(if $(filter-out tests/sim/%,$(LONG)),$(call build,all $(if $(filter tests/cluster/%,$(LONG)),asan $(BUILD)/counted/keelson $(BUILD)/restic_step) $(BUILD)/deaths_test,$(BUILD)/keelson.img))
 	@$(RUN) --cgroups /sys/fs/cgroup --history $(HISTORY) $(if $(AGAIN),--again) $(MINUTES:%=--budget %) -j $(JOBS) -t 7200 $(LONG)
 check-oom: $(filter %_oom_test,$(UNIT_PROGS))
 	@$(RUN) -j $(JOBS) $^

@@ -1,257 +1,169 @@
-/* See restic.h. */
+/* See restic.h. verify.c has restic_verify. */
 #include "drivers/restic/restic.h"
 
 #include <fcntl.h>
-#include <sys/statvfs.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
-#include "drivers/image/space.h"
+#include "drivers/restic/command.h"
 #include "drivers/restic/sandbox.h"
+#include "drivers/restic/supplement.h"
 #include "kernel-glue/abi/path.h"
-#include "kernel-glue/abi/subprocess.h"
-#include "lib/base/assert.h"
+#include "lib/base/map.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/restic_output.h"
 #include "lib/codec/restic_snapshots.h"
 #include "lib/codec/time.h"
+#include "lib/port/fd.h"
+#include "lib/port/file.h"
 
-enum {
-    MIB = 1024 * 1024,
-    MAX_SNAPSHOTS = 1000, /* in one command; the next backup forgets more */
-    MAX_WORDS = MAX_SNAPSHOTS + 24,
-    MAX_OUTPUT_BYTES = 8 * MIB,
-    MAX_ERROR_BYTES = 64 * 1024,
-    OPEN_TIMEOUT_S = 60, /* restic itself retries for 15 minutes */
-    SPACE_POLL_US = 20 * 1000,
-    EXIT_INCOMPLETE = 3,
-    MIN_VERSION = 14,
-    SPARSE_VERSION = 15,
-};
-
-struct words {
-    const char *at[MAX_WORDS + 1];
-    size_t count;
-};
-
-struct command {
-    const struct restic_call *call;
-    struct words argv;
-    int timeout_s;
-    int disk_fd;               /* of a disk that it must not fill; 0: none */
-    struct str output, errors; /* what it has printed */
-};
-
-static void add(struct words *w, const char *word)
-{
-    ASSERT(w->count < MAX_WORDS);
-    w->at[w->count++] = word ? word : "";
-}
+enum { OPEN_STUCK_S = 60, SPARSE_VERSION = 15 };
 
 static const char *text(const struct restic_call *c, const char *path)
 {
     return json_path_cstr(c->job, path);
 }
 
-static const char *join(const struct restic_call *c, const char *prefix, const char *rest)
+static void add_each(struct restic_command *r, const char *prefix, const struct json *words)
 {
-    return arena_printf(c->arena, "%s%s", prefix, rest);
+    for (const struct json *word = json_first(words); word; word = word->next)
+        restic_command_add(r, prefix, json_cstr(word));
 }
 
-static int64_t memory_mib(const struct restic_call *c)
+static void add_warning(struct restic_result *result, const char *warning)
 {
-    return json_path_i64(c->job, "memoryMiB", 0);
+    str_shorten_append(result->warning, sizeof result->warning, "%s%s",
+                       result->warning[0] ? "; " : "", warning);
 }
 
-/* ---- one run ---- */
-
-static const char *repository(const struct restic_call *c)
+static int copy_supplement(const struct restic_call *c, int from_fd, int to_fd, struct err *err)
 {
-    const struct str endpoint = str_of(text(c, "s3.endpoint")),
-                     prefix = str_of(text(c, "s3.prefix"));
-    if (!endpoint.n)
-        return RESTIC_SANDBOX_REPOSITORY;
-    const char *url = arena_printf(c->arena, "s3:%s%s%s/%s%svolumes/%s", endpoint.p,
-                                   str_ends(endpoint, STR("/")) ? "" : "/", text(c, "s3.bucket"),
-                                   prefix.p, !prefix.n || str_ends(prefix, STR("/")) ? "" : "/",
-                                   text(c, "secrets.directory"));
-    return url ? url : "";
+    struct str bytes;
+    int rc = fd_read_all(from_fd, RESTIC_SUPPLEMENT_MAX_BYTES, c->arena, &bytes, err);
+    if (rc == 0)
+        rc = fd_write_all(to_fd, bytes, err);
+    return rc < 0 ? err_wrap(err, rc, RESTIC_SUPPLEMENT_PATH) : 0;
 }
 
-static const char *const credentials[] = {"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY",
-                                          "AWS_SESSION_TOKEN"};
-enum { CREDENTIALS = sizeof credentials / sizeof credentials[0] };
+/* ---- the list of snapshots ---- */
 
-static struct str credential(const struct restic_call *c, size_t i)
-{
-    return json_str(json_get(json_get(c->job, "secrets"), credentials[i]));
-}
+struct listing {
+    bool has_corrupt, has_unread;
+};
 
-static void set_environment(const struct restic_call *c, struct words *env)
+static bool note_skipped(void *ctx, struct str line)
 {
-    const char *no_proxy = "NO_PROXY=";
-    add(env, join(c, "RESTIC_REPOSITORY=", repository(c)));
-    add(env, join(c, "RESTIC_PASSWORD=", text(c, "secrets.password")));
-    for (size_t i = 0; i < CREDENTIALS; i++)
-        add(env, arena_printf(c->arena, "%s=%s", credentials[i], credential(c, i).p));
-    add(env, join(c, "HTTP_PROXY=", json_path_cstr(c->outbound, "http_proxy")));
-    add(env, join(c, "HTTPS_PROXY=", json_path_cstr(c->outbound, "https_proxy")));
-    for (const struct json *n = json_first(json_get(c->outbound, "no_proxy")); n && no_proxy;
-         n = n->next)
-        no_proxy = arena_printf(c->arena, "%s%s,", no_proxy, json_cstr(n));
-    add(env, no_proxy);
-    add(env, "SSL_CERT_FILE=" RESTIC_SANDBOX_WORK "/" RESTIC_CA_FILE);
-    add(env, "RESTIC_CACHE_DIR=" RESTIC_SANDBOX_WORK "/cache");
-    add(env, "TMPDIR=" RESTIC_SANDBOX_WORK);
-    add(env, "TZ=UTC");
-    add(env, "GODEBUG=netdns=go");
-    add(env, "GOMAXPROCS=2");
-    add(env, "GOGC=20");
-}
-
-static struct command *command(const struct restic_call *c, struct command *r, const char *name)
-{
-    *r = (struct command){.call = c};
-    add(&r->argv, "restic");
-    add(&r->argv, name);
-    add(&r->argv, "--quiet");
-    if (json_get(c->job, "s3")) {
-        add(&r->argv, join(c, "--option=s3.region=", text(c, "s3.region")));
-        add(&r->argv, join(c, "--option=s3.bucket-lookup=",
-                           cstr_eq(text(c, "s3.addressing"), "VirtualHost") ? "dns" : "path"));
-    }
-    return r;
-}
-
-static struct str read_start(struct arena *a, int fd, off_t max_bytes)
-{
-    const off_t end = lseek(fd, 0, SEEK_END), size = end < max_bytes ? end : max_bytes;
-    char *bytes = size > 0 ? arena_alloc(a, (size_t)size) : NULL;
-    const ssize_t n = bytes ? pread(fd, bytes, (size_t)size, 0) : 0;
-    return n > 0 ? str_make(bytes, (size_t)n) : STR("");
-}
-
-static bool says(const struct command *r, const char *words)
-{
-    return str_find(r->errors, str_of(words)) >= 0;
-}
-
-/* A server may quote the request, so the message ends before any credential. */
-static void explain(const struct command *r, struct err *err)
-{
-    const struct restic_call *c = r->call;
-    struct str why = restic_output_error(c->arena, r->errors);
-    for (size_t i = 0; i < CREDENTIALS; i++) {
-        const ptrdiff_t at = credential(c, i).n ? str_find(why, credential(c, i)) : -1;
-        why.n = at < 0 ? why.n : (size_t)at;
-    }
-    if (says(r, "out of memory") || says(r, "cannot allocate memory") || says(r, "pthread_create"))
-        err_set(err, E_NOMEM, "restic needs more than %lld MiB: raise spec.volumes.memoryMiB",
-                (long long)memory_mib(c));
-    else if (says(r, "wrong password"))
-        err_set(err, E_UNAUTHORIZED,
-                "wrong password: the node's Secret does not open the repository %s",
-                text(c, "secrets.directory"));
-    else if (says(r, "Is there a repository") && cstr_eq(r->argv.at[1], "snapshots"))
-        err_set(err, E_NOT_FOUND,
-                "the target has no backups of that node, or denies access: " STR_FMT, STR_ARG(why));
-    else if (why.n)
-        err_set(err, E_IO, "restic %s: " STR_FMT, r->argv.at[1], STR_ARG(why));
-    else if (err->code == E_TIMEOUT)
-        err_set(err, E_TIMEOUT, "the target does not respond within %d s", r->timeout_s);
-}
-
-static bool limit(const void *ctx)
-{
-    return restic_sandbox_limit(memory_mib(ctx) * MIB);
-}
-
-static bool ends_before_disk_is_full(const struct command *r, pid_t pid)
-{
-    siginfo_t info = {0};
-    struct statvfs fs;
-    while (waitid(P_PID, (id_t)pid, &info, WEXITED | WNOHANG | WNOWAIT) == 0 && !info.si_pid) {
-        if (image_space_check(r->disk_fd, 0, NULL) < 0 ||
-            (fstatvfs(r->disk_fd, &fs) == 0 &&
-             (int64_t)(fs.f_bavail * fs.f_frsize) < r->call->keep_bytes))
-            return false;
-        usleep(SPACE_POLL_US);
-    }
+    struct listing *l = ctx;
+    struct str id;
+    if (restic_output_damage(line, &id) == RESTIC_CORRUPT_SNAPSHOT)
+        l->has_corrupt = true;
+    else if (str_starts(line, STR("Ignoring ")) || str_starts(line, STR("could not load snapshot")))
+        l->has_unread = true;
     return true;
 }
 
-/* The exit status, or -E_*. */
-static int run(struct command *r, struct err *err)
+/* restic skips a snapshot that it cannot read. Without it, another could be taken for the point,
+ * so only one that is lost for good is left out. -E_NOT_FOUND: there is no repository. */
+static int list_snapshots(const struct restic_call *c, struct restic_result *result,
+                          struct json **ret_snapshots, struct err *err)
 {
-    const struct restic_call *c = r->call;
-    const int flags = O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC;
-    CLEANUP_FD const int output =
-        open("/output", flags, 0600); /* in memory: the disk may be full */
-    CLEANUP_FD const int errors = open("/errors", flags, 0600);
-    struct words env = {0};
-    pid_t pid;
-    if (output < 0 || errors < 0)
-        return err_set_errno(err, "cannot create a file for the output of restic");
-    set_environment(c, &env);
-    if (c->arena->failed)
-        return err_set(err, E_NOMEM, "out of memory");
-    const struct subprocess s = {.path = c->program,
-                                 .argv = r->argv.at,
-                                 .env = env.at,
-                                 .streams = {SUBPROCESS_NULL, output, errors},
-                                 .prepare = limit,
-                                 .ctx = c};
-    int rc = subprocess_start(&s, &pid, err);
+    struct listing listing = {0};
+    struct restic_command r;
+    restic_command_init(&r, c, "snapshots");
+    r.on_line = note_skipped;
+    r.ctx = &listing;
+    restic_command_add(&r, "--json", "");
+    restic_command_add(&r, "--no-lock", "");
+    const int rc = restic_command_must_run(&r, err);
+    if (rc < 0 && restic_command_says(&r, "Is there a repository") &&
+        (restic_command_says(&r, "The specified key does not exist") ||
+         restic_command_says(&r, "config: no such file or directory")))
+        return err_set(err, E_NOT_FOUND, "the target has no repository %s",
+                       text(c, "secrets.directory"));
     if (rc < 0)
         return rc;
-    if (r->disk_fd > 0 && !ends_before_disk_is_full(r, pid)) {
-        subprocess_kill(pid);
-        return err_set(err, E_NO_SPACE, "no space left on device");
+    if (listing.has_unread)
+        return err_set(err, E_IO, "a snapshot could not be read: %s", r.complaint);
+    if (listing.has_corrupt)
+        add_warning(result, "the repository has a corrupt snapshot, which is left out");
+    if (json_parse(c->arena, r.output, &json_options_trusted, ret_snapshots, NULL) < 0)
+        return err_set(err, E_SYNTAX, "restic's list of snapshots is malformed");
+    return 0;
+}
+
+int restic_list(const struct restic_call *c, struct restic_result *result, struct err *err)
+{
+    CLEANUP_BUF struct buf out;
+    struct json *snapshots = NULL;
+    buf_init(&out, RESTIC_POINTS_MAX_BYTES);
+    const int rc = list_snapshots(c, result, &snapshots, err);
+    if (rc < 0 && rc != -E_NOT_FOUND)
+        return rc;
+    const struct json *points = restic_points(c->arena, snapshots, str_of(c->path));
+    if (!points)
+        return err_set(err, E_NOMEM, "out of memory");
+    json_write(&out, points);
+    if (out.failed)
+        return err_set(err, E_LIMIT, "the claim has too many backups to list: lower `keep`");
+    return fd_write_all(RESTIC_SANDBOX_EXCHANGE_FD, buf_str(&out), err);
+}
+
+/* ---- retention ---- */
+
+static int forget(const struct restic_call *c, const struct json *ids, struct err *err)
+{
+    struct restic_command r;
+    int rc = 0;
+    for (const struct json *id = json_first(ids); id && rc == 0;) {
+        restic_command_init(&r, c, "forget");
+        for (size_t count = 0; id && count < RESTIC_MAX_IDS; count++, id = id->next)
+            restic_command_add(&r, "", json_cstr(id));
+        rc = restic_command_must_run_silently(&r, err);
     }
-    rc = subprocess_wait(pid, "restic", r->timeout_s, err);
-    r->output = read_start(c->arena, output, MAX_OUTPUT_BYTES);
-    r->errors = read_start(c->arena, errors, MAX_ERROR_BYTES);
-    if (rc != 0)
-        explain(r, err);
     return rc;
 }
 
-static int must_run(struct command *r, struct err *err)
+/* Moves the other snapshots to a new array. NULL: out of memory. */
+static struct json *without(struct arena *a, struct json *snapshots, const struct json *ids)
 {
-    return run(r, err) == 0 ? 0 : -E_IO;
+    struct json *rest = json_new(a, JSON_ARRAY);
+    struct map gone;
+    map_init(&gone);
+    for (const struct json *id = json_first(ids); id && rest; id = id->next)
+        if (map_set(&gone, json_str(id), rest, NULL) < 0)
+            rest = NULL;
+    for (struct json *o; rest && (o = json_first(snapshots));) {
+        json_remove_at(snapshots, 0);
+        if (!map_get(&gone, json_path_str(o, "id")))
+            json_append(a, rest, o);
+    }
+    map_done(&gone, NULL);
+    return rest;
 }
 
-static int check_version(const struct restic_call *c, int64_t *ret_version, struct err *err)
+/* What is not pruned now is pruned after the next snapshot has expired. */
+int restic_expire(const struct restic_call *c, struct restic_result *result, struct err *err)
 {
-    struct command r = {.call = c, .argv = {{"restic", "version"}, 2}};
-    const int rc = must_run(&r, err);
-    *ret_version = restic_output_version(r.output);
-    if (rc == 0 && *ret_version < MIN_VERSION)
-        return err_set(err, E_UNSUPPORTED, "%s is too old: install restic 0.14 or later",
-                       c->program);
-    return rc;
+    struct restic_command r;
+    struct json *snapshots = NULL;
+    bool has_forgotten = false;
+    int rc = list_snapshots(c, result, &snapshots, err);
+    while (rc == 0) {
+        const struct json *ids =
+            restic_snapshots_expired(c->arena, snapshots, str_of(text(c, "cluster")),
+                                     str_of(text(c, "backup")), json_path_i64(c->job, "keep", 0));
+        if (!ids || !(snapshots = without(c->arena, snapshots, ids)))
+            return err_set(err, E_NOMEM, "out of memory");
+        if (!json_count(ids))
+            break;
+        rc = forget(c, ids, err);
+        has_forgotten = true;
+    }
+    if (rc < 0 || !has_forgotten || c->restore_is_running)
+        return rc;
+    return restic_command_must_run(restic_command_init(&r, c, "prune"), err);
 }
 
-static int list_snapshots(struct command *r, const char *filter, struct json **ret_snapshots,
-                          struct err *err)
-{
-    add(&r->argv, "--json");
-    add(&r->argv, "--no-lock");
-    add(&r->argv, filter);
-    const int rc = must_run(r, err);
-    if (rc == 0 &&
-        json_parse(r->call->arena, r->output, &json_options_trusted, ret_snapshots, NULL) < 0)
-        return err_set(err, E_LIMIT, "restic's list of snapshots is malformed, or above %d MiB",
-                       MAX_OUTPUT_BYTES / MIB);
-    return rc;
-}
-
-static void add_snapshots(struct command *r, const struct json *ids)
-{
-    size_t count = 0;
-    for (const struct json *id = json_first(ids); id && count++ < MAX_SNAPSHOTS; id = id->next)
-        add(&r->argv, json_cstr(id));
-}
+/* ---- backups ---- */
 
 static void remove_temporary_files_in(int parent_fd, const char *name)
 {
@@ -274,162 +186,182 @@ static void remove_partial_packs(void)
         closedir(data);
 }
 
-/* ---- steps ---- */
-
-int restic_open(const void *ctx, void *result, struct err *err)
+int restic_open(const struct restic_call *c, struct restic_result *result, struct err *err)
 {
-    struct command r;
+    struct restic_command r;
     int64_t version;
     (void)result;
-    int rc = check_version(ctx, &version, err);
+    int rc = restic_command_version(c, &version, err);
     if (rc < 0)
         return rc;
     remove_partial_packs();
-    command(ctx, &r, "unlock")->timeout_s = OPEN_TIMEOUT_S;
-    if ((rc = run(&r, err)) <= 0 || !says(&r, "Is there a repository"))
-        return rc == 0 ? 0 : -E_IO;
-    command(ctx, &r, "init")->timeout_s = OPEN_TIMEOUT_S;
-    return must_run(&r, err);
+    restic_command_init(&r, c, "unlock")->stuck_s = OPEN_STUCK_S;
+    rc = restic_command_run(&r, err);
+    if (rc <= 0 || !restic_command_says(&r, "Is there a repository"))
+        return rc == 0 ? 0 : -err->code;
+    restic_command_init(&r, c, "init")->stuck_s = OPEN_STUCK_S;
+    return restic_command_must_run(&r, err);
 }
 
 /* The volumes of a pod are of one moment, however long restic takes to get to each. */
-static const char *time_option(const struct restic_call *c, int64_t time_s)
+static void add_time(struct restic_command *r, int64_t time_s)
 {
     char time[TIME_TEXT];
     time_format((time_s & UINT32_MAX) * 1000000, time);
-    return arena_printf(c->arena, "--time=%.10s %.8s", time, time + sizeof "YYYY-MM-DD");
+    time[strlen("YYYY-MM-DD")] = ' ';
+    time[strlen("YYYY-MM-DD hh:mm:ss")] = 0;
+    restic_command_add(r, "--time=", time);
 }
 
-static int forget_expired(const struct restic_call *c, int64_t keep, struct err *err)
+/* Frees what the attempt has written, and what a lowered `keep` no longer needs. */
+static int fail_on_full_target(const struct restic_call *c, struct restic_result *result,
+                               struct err *err)
 {
-    struct command r;
-    struct json *snapshots = NULL;
-    const int rc =
-        list_snapshots(command(c, &r, "snapshots"),
-                       join(c, "--tag=" RESTIC_TAG_CLUSTER, text(c, "cluster")), &snapshots, err);
-    if (rc < 0)
-        return rc;
-    const struct json *ids = restic_snapshots_expired(
-        c->arena, snapshots, str_of(text(c, "cluster")), str_of(text(c, "backup")), keep);
-    if (!json_count(ids))
-        return ids ? 0 : err_set(err, E_NOMEM, "out of memory");
-    add(&command(c, &r, "forget")->argv, "--prune");
-    add_snapshots(&r, ids);
-    return must_run(&r, err);
-}
-
-/* Frees what the run has written, and what a lowered `keep` no longer needs. */
-static int fail_on_full_target(const struct restic_call *c, struct err *err)
-{
-    const int64_t keep = json_path_i64(c->job, "keep", 0);
     struct err why = {0};
-    struct command r;
+    struct restic_command r;
     remove_partial_packs();
-    int rc = must_run(command(c, &r, "unlock"), &why);
-    add(&command(c, &r, "prune")->argv, "--max-repack-size=0");
-    if (rc == 0 && (rc = must_run(&r, &why)) == 0 && keep > 0)
-        rc = forget_expired(c, keep, &why);
+    int rc = restic_command_must_run(restic_command_init(&r, c, "unlock"), &why);
+    restic_command_add(restic_command_init(&r, c, "prune"), "--max-repack-size=0", "");
+    if (rc == 0 && (rc = restic_command_must_run(&r, &why)) == 0)
+        rc = restic_expire(c, result, &why);
     return err_set(err, E_NO_SPACE,
                    "no space left on device: lower `keep`, or free space on the target%s%s",
                    rc < 0 ? ". Cleaning it up has failed: " : "", rc < 0 ? why.text : "");
 }
 
-int restic_backup(const void *ctx, void *result, struct err *err)
+static int add_supplement(struct restic_command *r, struct err *err)
 {
-    const struct restic_call *c = ctx;
+    if (fd_size(RESTIC_SANDBOX_EXCHANGE_FD) <= 0)
+        return 0;
+    CLEANUP_FD const int fd = open(RESTIC_SUPPLEMENT_PATH, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    restic_command_add(r, RESTIC_SUPPLEMENT_PATH, "");
+    return fd < 0 ? err_set_errno(err, "cannot create " RESTIC_SUPPLEMENT_PATH)
+                  : copy_supplement(r->call, RESTIC_SANDBOX_EXCHANGE_FD, fd, err);
+}
+
+int restic_backup(const struct restic_call *c, struct restic_result *result, struct err *err)
+{
     CLEANUP_FD const int target_fd = open(RESTIC_SANDBOX_REPOSITORY, O_RDONLY | O_CLOEXEC);
-    struct restic_result *out = result;
-    struct command r;
-    command(c, &r, "backup")->disk_fd = target_fd; /* -1 for S3 */
-    add(&r.argv, "--json");
-    add(&r.argv,
-        join(c, "--tag=" RESTIC_TAG_UNFINISHED "," RESTIC_TAG_CLUSTER, text(c, "cluster")));
-    add(&r.argv, join(c, "--tag=" RESTIC_TAG_VOLUME, text(c, "volume")));
-    if (!json_path_bool(c->job, "live", false))
-        add(&r.argv, time_option(c, json_path_i64(c->job, "copiedSeconds", 0)));
-    add(&r.argv, c->path);
-    const int rc = run(&r, err);
-    if (rc == -E_NO_SPACE || (rc != 0 && target_fd >= 0 && says(&r, "no space left on device")))
-        return fail_on_full_target(c, err);
-    if (rc == EXIT_INCOMPLETE && json_path_bool(c->job, "live", false)) /* files come and go */
-        str_shorten_format(out->warning, sizeof out->warning, "some files are missing: %s",
+    const bool live = json_path_bool(c->job, "live", false);
+    struct restic_command r;
+    restic_command_init(&r, c, "backup")->disk_fd = target_fd; /* -1 for S3 */
+    restic_command_add(&r, "--json", "");
+    add_each(&r, "--tag=", restic_backup_tags(c->arena, c->job));
+    if (json_path_bool(c->job, "force", false))
+        restic_command_add(&r, "--force", "");
+    if (!live)
+        add_time(&r, json_path_i64(c->job, "copiedSeconds", 0));
+    restic_command_add(&r, c->path, "");
+    int rc = add_supplement(&r, err);
+    if (rc < 0)
+        return rc;
+    rc = restic_command_run(&r, err);
+    if (rc == -E_NO_SPACE ||
+        (rc != 0 && target_fd >= 0 && restic_command_says(&r, "no space left on device")))
+        return fail_on_full_target(c, result, err);
+    if (rc == RESTIC_EXIT_INCOMPLETE && live) /* files come and go */
+        str_shorten_format(result->warning, sizeof result->warning, "some files are missing: %s",
                            err->text);
     else if (rc != 0)
-        return -E_IO;
+        return -err->code;
     const struct json *summary = restic_output_summary(c->arena, r.output);
     const struct str id = json_path_str(summary, "snapshot_id");
     if (!summary)
         return err_set(err, E_IO, "restic backup has not named its snapshot");
-    memcpy(out->snapshot, id.p, id.n);
-    out->size_bytes = json_path_i64(summary, "total_bytes_processed", 0);
-    out->added_bytes = json_path_i64(summary, "data_added", 0);
+    memcpy(result->snapshot, id.p, id.n);
+    result->size_bytes = json_path_i64(summary, "total_bytes_processed", 0);
+    result->added_bytes = json_path_i64(summary, "data_added", 0);
     return 0;
 }
 
-int restic_commit(const void *ctx, void *result, struct err *err)
+int restic_commit(const struct restic_call *c, struct restic_result *result, struct err *err)
 {
-    const struct restic_call *c = ctx;
-    const int64_t keep = json_path_i64(c->job, "keep", 0);
-    struct restic_result *out = result;
-    struct command r;
-    add(&command(c, &r, "tag")->argv, "--remove=" RESTIC_TAG_UNFINISHED);
-    add(&r.argv, join(c, "--add=" RESTIC_TAG_BACKUP, text(c, "backup")));
-    add(&r.argv, join(c, "--add=" RESTIC_TAG_TIME, text(c, "time")));
-    if (json_path_bool(c->job, "incomplete", false))
-        add(&r.argv, "--add=" RESTIC_TAG_INCOMPLETE);
-    if (json_path_bool(c->job, "retry", false))
-        add(&r.argv, "--add=" RESTIC_TAG_RETRY);
-    add_snapshots(&r, json_get(c->job, "snapshots"));
-    const int rc = must_run(&r, err);
-    if (rc == 0 && r.errors.n) { /* it only warns of a snapshot that it could not change */
-        explain(&r, err);
-        return -E_IO;
-    }
-    if (rc == 0 && keep > 0 && json_path_bool(c->job, "forget", false) &&
-        forget_expired(c, keep, err) < 0)
-        str_shorten_format(out->warning, sizeof out->warning,
-                           "old backups could not be deleted: %s", err->text);
-    return rc;
+    struct restic_command r;
+    (void)result;
+    restic_command_init(&r, c, "tag");
+    add_each(&r, "--remove=", restic_commit_removed_tags(c->arena));
+    add_each(&r, "--add=", restic_commit_added_tags(c->arena, c->job));
+    add_each(&r, "", json_get(c->job, "snapshots"));
+    return restic_command_must_run_silently(&r, err);
 }
 
-/* A pattern that matches only that path. */
-static const char *include(const struct restic_call *c, const char *part)
+/* ---- restores ---- */
+
+/* With a pattern that matches only that path. */
+static void add_part(struct restic_command *r, const char *part)
 {
-    char *escaped = arena_zalloc(c->arena, 2 * strlen(part) + 1), *to = escaped;
+    struct arena *a = r->call->arena;
+    char *escaped = arena_zalloc(a, 2 * strlen(part) + 1), *to = escaped;
     for (; to && *part; *to++ = *part++)
         if (strchr("*?[]\\", *part))
             *to++ = '\\';
-    return escaped ? arena_printf(c->arena, "--include=%s/%s", c->path, escaped) : NULL;
+    const char *pattern = escaped ? arena_printf(a, "%s/%s", r->call->path, escaped) : NULL;
+    restic_command_add(r, "--include=", pattern ? pattern : "");
+    restic_command_add(r, "--include=", RESTIC_SUPPLEMENT_PATH);
 }
 
-int restic_restore(const void *ctx, void *result, struct err *err)
+static bool is_incomplete(const struct restic_call *c, const struct json *snapshots, struct str id)
 {
-    const struct restic_call *c = ctx;
-    struct restic_result *out = result;
-    const struct json *snapshot;
+    const struct json *point = json_first(restic_points(c->arena, snapshots, str_of(c->path)));
+    while (point && !str_eq(json_path_str(point, "snapshot"), id))
+        point = point->next;
+    return json_path_bool(point, "incomplete", false);
+}
+
+static int finish_restore(const struct restic_call *c, const struct restic_intercept *i,
+                          struct restic_result *result, struct err *err)
+{
+    CLEANUP_FD int fd = -1;
+    struct err missing = {0};
+    if (i->forbidden)
+        add_warning(result,
+                    "holes may be filled and extended attributes missing, because this host "
+                    "lets no process handle another's system calls");
+    if (i->missing) {
+        err_set(&missing, E_IO, "%lld extended attributes or link targets are missing, first %s",
+                (long long)i->missing, i->first_missing);
+        add_warning(result, missing.text);
+    }
+    if (!i->has_supplement)
+        return 0;
+    const int rc = file_open(FILE_HERE, RESTIC_TARGET RESTIC_SUPPLEMENT_PATH, &fd, err);
+    return rc < 0 ? rc : copy_supplement(c, fd, RESTIC_SANDBOX_EXCHANGE_FD, err);
+}
+
+int restic_restore(const struct restic_call *c, struct restic_result *result, struct err *err)
+{
     struct json *snapshots = NULL;
-    struct command r;
-    int64_t version;
-    int rc = check_version(c, &version, err);
-    command(c, &r, "snapshots")->timeout_s = 10 * OPEN_TIMEOUT_S;
-    if (rc < 0 || (rc = list_snapshots(&r, join(c, "--path=", c->path), &snapshots, err)) < 0)
+    struct restic_command r;
+    int64_t version = 0;
+    int rc = restic_command_version(c, &version, err);
+    if (rc < 0 || (rc = list_snapshots(c, result, &snapshots, err)) < 0)
         return rc;
-    snapshot = restic_snapshots_get(snapshots, str_of(c->path), str_of(text(c, "snapshot")));
+    result->warning[0] = 0; /* other snapshots do not matter */
+    const struct json *snapshot =
+        restic_snapshots_get(snapshots, str_of(c->path), str_of(text(c, "snapshot")));
     if (!snapshot)
-        return err_set(err, E_NOT_FOUND, "the repository no longer has that snapshot");
-    command(c, &r, "restore")->disk_fd = RESTIC_SANDBOX_DISK_FD;
-    add(&r.argv, "--no-lock");
-    add(&r.argv, "--target=" RESTIC_TARGET);
+        return err_set(err, E_NOT_FOUND,
+                       "the snapshot %.8s of that claim is no longer in the repository %s: delete "
+                       "the VolumeRestore, and choose another backup",
+                       text(c, "snapshot"), text(c, "secrets.directory"));
+    if (is_incomplete(c, snapshots, json_path_str(snapshot, "id")))
+        add_warning(result, "some files were unreadable during that backup, and are missing: an "
+                            "earlier backup may have them");
+    struct restic_intercept intercept = {
+        .prefix = arena_printf(c->arena, RESTIC_TARGET "%s", c->path),
+        .has_supplement =
+            str_is(json_str(json_at(json_get(snapshot, "paths"), 1)), RESTIC_SUPPLEMENT_PATH)};
+    restic_command_init(&r, c, "restore")->disk_fd = RESTIC_SANDBOX_DISK_FD;
+    r.intercept = &intercept;
+    restic_command_add(&r, "--no-lock", "");
+    restic_command_add(&r, "--target=", RESTIC_TARGET);
     if (version >= SPARSE_VERSION)
-        add(&r.argv, "--sparse");
+        restic_command_add(&r, "--sparse", "");
     if (text(c, "part")[0])
-        add(&r.argv, include(c, text(c, "part")));
-    add(&r.argv, json_path_cstr(snapshot, "id"));
-    char taken[TIME_TEXT];
-    time_format(time_text_ms(json_path_str(snapshot, "time"), 0) * 1000, taken);
-    STR_MUST_COPY(out->time, sizeof out->time, str_of(taken));
-    rc = run(&r, err);
+        add_part(&r, text(c, "part"));
+    restic_command_add(&r, "", json_path_cstr(snapshot, "id"));
+    rc = restic_command_must_run(&r, err);
     if (rc == -E_NO_SPACE)
         return err_wrap(err, rc, "the files must fit beside the volume, so free space on its disk");
-    return rc == 0 ? 0 : -E_IO;
+    return rc < 0 ? rc : finish_restore(c, &intercept, result, err);
 }

@@ -1,14 +1,17 @@
 /*
- * The steps of a volume backup or restore, as runs of restic. They block, and are for the sandbox
- * (sandbox.h). lib/codec/restic_output.h has the tags of snapshots.
+ * The steps of a volume job, as runs of restic. They block, and are for the sandbox (sandbox.h).
+ * lib/codec/restic_snapshots.h says what the snapshots mean.
  */
 #ifndef DRIVERS_RESTIC_RESTIC_H
 #define DRIVERS_RESTIC_RESTIC_H
 
+#include "drivers/restic/lane.h"
 #include "lib/codec/json.h"
 
-#define RESTIC_CA_FILE "ca.pem"  /* in the sandbox's work directory */
-#define RESTIC_TARGET  "/target" /* a restore puts the snapshot's path below this */
+#define RESTIC_CA_FILE RESTIC_LANE_TEMPORARY "/ca.pem" /* in the sandbox's work directory */
+#define RESTIC_TARGET  "/target"                       /* a restore puts its paths below this */
+
+enum { RESTIC_POINTS_MAX_BYTES = 4 * 1000 * 1000 };
 
 struct restic_call {
     struct arena *arena;
@@ -17,22 +20,32 @@ struct restic_call {
     const struct json *outbound; /* that section of keelson.yaml, or NULL */
     const char *path;            /* of the volume, in snapshots */
     int64_t keep_bytes;          /* must stay free of the disk that it writes to */
+    bool restore_is_running;     /* so no data may be moved or deleted */
+    int unrepaired;              /* as the last verification of the repository has returned it */
 };
 
 struct restic_result { /* texts need not be terminated */
-    char snapshot[64], time[32], warning[512];
+    char snapshot[64], warning[768];
     int64_t size_bytes, added_bytes;
+    int damaged;
+    int unrepaired; /* 0, or which 256th of the data has a corrupt pack that is still in use */
 };
 
-/* ctx is a restic_call, and result a zeroed restic_result. */
+/* `result` is zeroed. */
+typedef int restic_step_fn(const struct restic_call *c, struct restic_result *result,
+                           struct err *err);
 
 /* Removes stale locks, or creates the repository if there is none. */
-int restic_open(const void *ctx, void *result, struct err *err) MUST_CHECK;
-/* Writes an unfinished snapshot. */
-int restic_backup(const void *ctx, void *result, struct err *err) MUST_CHECK;
-/* Tags unfinished snapshots as backups. A failure to forget old ones is only a warning. */
-int restic_commit(const void *ctx, void *result, struct err *err) MUST_CHECK;
-/* Changes nothing in the repository. */
-int restic_restore(const void *ctx, void *result, struct err *err) MUST_CHECK;
+restic_step_fn restic_open;
+/* Writes an unfinished snapshot. The exchange file has its supplement (supplement.h). */
+restic_step_fn restic_backup;
+restic_step_fn restic_commit;
+restic_step_fn restic_expire;
+restic_step_fn restic_verify;
+
+/* These change nothing in the repository. They write the claim's points as JSON, or the snapshot's
+ * supplement, to the exchange file. */
+restic_step_fn restic_list;
+restic_step_fn restic_restore;
 
 #endif

@@ -70,15 +70,18 @@ static int show(const char *prefix, const char *at, int root, struct err *err)
     return rc < 0 ? rc : attach(mount, root, at, err);
 }
 
-static int make_root(const struct call *c, struct err *err)
+static int make_root(const struct call *c, int *ret_proc, struct err *err)
 {
-    static const char *const options[] = {"size=67108864", "mode=755", NULL};
+    static const char *const only_processes[] = {"subset=pid", NULL};
+    static const char *const options[] = {"size=100663296", "mode=755", NULL};
     static const char *const system[] = {"/usr", "/lib", "/lib64"};
     static const char *const machine[] = {"/etc/resolv.conf", "/etc/hosts", "/dev/null"};
     int root, rc;
     if (mount_set_root_propagation(MOUNT_PRIVATE) < 0)
         return err_set_errno(err, "cannot create a mount namespace");
-    if ((rc = mount_new("tmpfs", "restic", options, MOUNT_NO_SUID | MOUNT_NO_DEV, &root, err)) < 0)
+    if ((rc = mount_new("proc", "proc", only_processes, DATA | MOUNT_READ_ONLY, ret_proc, err)) <
+            0 ||
+        (rc = mount_new("tmpfs", "restic", options, MOUNT_NO_SUID | MOUNT_NO_DEV, &root, err)) < 0)
         return rc;
     if (mount_attach(root, open("/proc", O_PATH | O_CLOEXEC)) < 0) /* any unused directory */
         return err_set_errno(err, "cannot mount a root for restic");
@@ -102,14 +105,26 @@ static uint64_t capabilities(bool restores)
     return kept;
 }
 
-static int drop_rights(const struct restic_sandbox *s, struct err *err)
+/* A source may have another's number, so all are copied before any is replaced. */
+static bool keep_descriptors(const struct restic_sandbox *s, int proc)
+{
+    int fds[] = {proc, s->lock_fd, s->exchange_fd, s->disk_fd};
+    const int count = (int)(sizeof fds / sizeof fds[0]) - (s->disk_fd < 0);
+    for (int i = 0; i < count; i++)
+        if ((fds[i] = fcntl(fds[i], F_DUPFD, RESTIC_SANDBOX_DISK_FD + 1)) < 0)
+            return false;
+    for (int i = 0; i < count; i++)
+        if (dup2(fds[i], RESTIC_SANDBOX_PROC_FD + i) < 0)
+            return false;
+    return process_close_from(RESTIC_SANDBOX_PROC_FD + count, false) == 0;
+}
+
+static int drop_rights(const struct restic_sandbox *s, int proc, struct err *err)
 {
     const uint64_t kept = capabilities(s->restores);
     CLEANUP_BUF struct buf filter;
     buf_init(&filter, FILTER_BYTES);
-    if (sethostname(s->host_name, strlen(s->host_name)) < 0 ||
-        (s->disk_fd >= 0 && dup2(s->disk_fd, RESTIC_SANDBOX_DISK_FD) < 0) ||
-        process_close_from(RESTIC_SANDBOX_DISK_FD + (s->disk_fd >= 0), false) < 0 ||
+    if (sethostname(s->host_name, strlen(s->host_name)) < 0 || !keep_descriptors(s, proc) ||
         caps_bound(kept) < 0 || caps_set(kept, kept, 0) < 0 || process_no_new_privs() < 0 ||
         process_set_dumpable(false) < 0 || seccomp_default_filter(0, &filter) < 0 ||
         seccomp_install(buf_str(&filter), 0) < 0)
@@ -150,10 +165,12 @@ static int run_inside(const void *ctx, void *result)
     const struct call *c = ctx;
     const char *compressed = c->sandbox->compressed_program;
     struct shared *shared = result;
+    int proc = -1;
     process_die_with_parent();
     setpriority(PRIO_PROCESS, 0, NICE);
     (void)!file_put("/proc/self/oom_score_adj", "1000", NULL); /* rather than a pod */
-    return make_root(c, &shared->err) < 0 || drop_rights(c->sandbox, &shared->err) < 0 ||
+    return make_root(c, &proc, &shared->err) < 0 ||
+           drop_rights(c->sandbox, proc, &shared->err) < 0 ||
            (compressed && unpack_program(compressed, &shared->err) < 0) ||
            c->fn(c->ctx, shared->result, &shared->err) < 0;
 }
@@ -170,9 +187,11 @@ static int run(const struct call *c, void *result, size_t result_bytes, struct e
     ASSERT(result_bytes <= sizeof shared.result);
     const int status = subprocess_call(&child, &shared, sizeof shared, err);
     memcpy(result, shared.result, result_bytes);
-    if (status != 0 && shared.err.text[0])
-        err_set(err, E_IO, "%.*s", (int)sizeof shared.err.text - 1, shared.err.text);
-    return status == 0 ? 0 : -E_IO;
+    if (status == 0 || !shared.err.text[0])
+        return status == 0 ? 0 : -E_IO;
+    const int code = shared.err.code; /* E_BUSY would be retried without a report */
+    return err_set(err, code > 0 && code < E__COUNT && code != E_BUSY ? code : E_IO, "%.*s",
+                   (int)sizeof shared.err.text - 1, shared.err.text);
 }
 
 int restic_sandbox_run(const struct restic_sandbox *s,

@@ -15,13 +15,21 @@
 #define RESTIC_SANDBOX_REPOSITORY "/repository"
 #define RESTIC_SANDBOX_PROGRAM    "/restic"
 
-enum { RESTIC_SANDBOX_DISK_FD = 3 }; /* what disk_fd becomes; restic does not get it */
+/* The descriptors that fn has, and restic has not. */
+enum {
+    RESTIC_SANDBOX_PROC_FD = 3, /* a read-only /proc with only the sandbox's processes */
+    RESTIC_SANDBOX_LOCK_FD,
+    RESTIC_SANDBOX_EXCHANGE_FD,
+    RESTIC_SANDBOX_DISK_FD, /* only if there is a disk_fd */
+};
 
 struct restic_sandbox {
     const char *system_dir;         /* has usr/, lib/ and so on; "" for the machine's own */
     const char *compressed_program; /* in there, to become RESTIC_SANDBOX_PROGRAM; or NULL */
     const char *host_name;
     int work_fd;
+    int lock_fd;       /* of the lanes (lane.h) */
+    int exchange_fd;   /* a file in memory, for what does not fit into the result */
     int repository_fd; /* or -1 */
     int volume_fd;     /* or -1 */
     int disk_fd;       /* a file outside the volume's quota that shows the disk's space; or -1 */
@@ -38,7 +46,7 @@ int restic_sandbox_run(const struct restic_sandbox *s,
 /* For a child of fn, before it executes restic. False with errno set.
  *
  * restic takes a lock of its own host name for stale if it cannot signal the lock's process. It
- * gets ESRCH for every process, which is right: a node runs one restic at a time. */
+ * gets ESRCH for every process, which is right: only the write lane takes locks. */
 bool restic_sandbox_limit(int64_t memory_bytes);
 
 #endif

@@ -76,12 +76,15 @@ int file_copy_content(struct file_copy *c, int from_fd, int to_fd, struct err *e
     return rc;
 }
 
-/* The labels of security modules are the host's to give, and our own marks are not a clone's. */
-static bool is_copied(const char *name)
+bool file_copy_keeps_xattr(const char *name)
 {
-    return cstr_eq(name, "security.capability") ||
-           (!str_starts(str_of(name), STR("security.")) &&
-            !str_starts(str_of(name), STR("trusted.keelson.")));
+    static const char *const prefixes[] = {"security.selinux",  "security.SMACK64",
+                                           "security.apparmor", "security.ima",
+                                           "security.evm",      "trusted.keelson."};
+    for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++)
+        if (str_starts(str_of(name), str_of(prefixes[i])))
+            return false;
+    return true;
 }
 
 static int list_xattrs(struct file_copy *c, const char *path, const char **ret_end, struct err *err)
@@ -97,12 +100,13 @@ static int copy_xattrs(struct file_copy *c, const char *from, const char *to, st
     const char *end;
     int rc = list_xattrs(c, to, &end, err);
     for (const char *name = c->names; name < end; name += strlen(name) + 1)
-        if (is_copied(name) && getxattr(from, name, NULL, 0) < 0 && removexattr(to, name) < 0)
+        if (file_copy_keeps_xattr(name) && getxattr(from, name, NULL, 0) < 0 &&
+            removexattr(to, name) < 0)
             return err_set_errno(err, "cannot remove the attribute %s", name);
     if (rc < 0 || (rc = list_xattrs(c, from, &end, err)) < 0)
         return rc;
     for (const char *name = c->names; name < end; name += strlen(name) + 1) {
-        if (!is_copied(name))
+        if (!file_copy_keeps_xattr(name))
             continue;
         const ssize_t n = getxattr(from, name, c->from, FILE_COPY_XATTR_BYTES);
         if (n < 0 ? errno != ENODATA : setxattr(to, name, c->from, (size_t)n, 0) < 0)

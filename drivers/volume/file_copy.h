@@ -22,6 +22,9 @@ struct file_copy {
 /* Size, data and holes of a regular file. If it changes meanwhile, the copy is a mixture. */
 int file_copy_content(struct file_copy *c, int from_fd, int to_fd, struct err *err) MUST_CHECK;
 
+/* The labels of security modules are the host's to give, and our own marks are not a copy's. */
+bool file_copy_keeps_xattr(const char *name);
+
 /* Extended attributes, ACLs included, and the owner, mode and both times in `st`. The files may be
  * of any type, and the descriptors O_PATH. */
 int file_copy_attributes(struct file_copy *c, int from_fd, const struct stat *st, int to_fd,

@@ -1,13 +1,17 @@
 /* See restic_output.h. */
 #include "lib/codec/restic_output.h"
 
-enum { SHORT_ID_BYTES = 8, ID_BYTES = 64, MAX_VERSION = 9999 };
+enum { SHORT_ID_BYTES = 8, FILE_ID_BYTES = 10, ID_BYTES = 64, MAX_VERSION = 9999 };
+
+static bool is_id(struct str text, size_t digits)
+{
+    uint8_t bytes[ID_BYTES / 2];
+    return text.n == digits && hex_decode(bytes, digits / 2, text) == 0;
+}
 
 bool restic_is_snapshot_id(struct str text)
 {
-    uint8_t bytes[ID_BYTES / 2];
-    return (text.n == SHORT_ID_BYTES || text.n == ID_BYTES) &&
-           hex_decode(bytes, text.n / 2, text) == 0;
+    return is_id(text, SHORT_ID_BYTES) || is_id(text, ID_BYTES);
 }
 
 int64_t restic_output_version(struct str text)
@@ -70,4 +74,78 @@ const struct json *restic_output_summary(struct arena *a, struct str text)
             return object;
     }
     return NULL;
+}
+
+static bool has(struct str line, const char *words)
+{
+    return str_find(line, str_of(words)) >= 0;
+}
+
+/* What follows the first occurrence of the words, or "". */
+static struct str after(struct str line, const char *words)
+{
+    const ptrdiff_t at = str_find(line, str_of(words));
+    const size_t end = at < 0 ? line.n : (size_t)at + strlen(words);
+    return str_make(line.p + end, line.n - end);
+}
+
+struct restic_request restic_output_request(struct str line)
+{
+    const ptrdiff_t open = str_find_byte(line, '('), space = str_find_byte(line, ' ');
+    const struct str rest = after(line, ") ");
+    struct restic_request r = {RESTIC_NO_REQUEST, STR(""), STR("")};
+    if (open <= 0 || space < open || !rest.n)
+        return r;
+    if (str_starts(rest, STR("returned error, retrying after ")))
+        r.outcome = RESTIC_REQUEST_IS_RETRIED;
+    else if (str_starts(rest, STR("failed: ")))
+        r.outcome = RESTIC_REQUEST_HAS_FAILED;
+    else if (str_starts(rest, STR("operation successful after ")))
+        r.outcome = RESTIC_REQUEST_HAS_RECOVERED;
+    else
+        return r;
+    r.name = str_make(line.p, line.n - rest.n - 1);
+    r.cause = after(rest, ": ");
+    return r;
+}
+
+static bool names_id(struct str line, const char *before, size_t digits, struct str *ret_id)
+{
+    const struct str rest = after(line, before), id = str_make(rest.p, digits);
+    if (rest.n < digits || !is_id(id, digits))
+        return false;
+    *ret_id = id;
+    return true;
+}
+
+static enum restic_damage damage_of_pack(struct str rest)
+{
+    if (str_starts(rest, STR(": does not exist")) ||
+        str_starts(rest, STR(": unexpected file size")))
+        return RESTIC_LOST_PACK;
+    if (str_starts(rest, STR(" contains ")) && !has(rest, "partial download error"))
+        return RESTIC_CORRUPT_PACK;
+    return RESTIC_NO_DAMAGE;
+}
+
+enum restic_damage restic_output_damage(struct str line, struct str *ret_id)
+{
+    *ret_id = STR("");
+    if (restic_output_request(line).outcome || has(line, "Fatal: ") ||
+        str_starts(line, STR("check successful on second attempt")))
+        return RESTIC_NO_DAMAGE;
+    if (str_starts(line, STR("pack ")) && names_id(line, "pack ", ID_BYTES, ret_id)) {
+        const size_t end = strlen("pack ") + ID_BYTES;
+        return damage_of_pack(str_make(line.p + end, line.n - end));
+    }
+    if (str_starts(line, STR("Pack ID does not match")) &&
+        names_id(line, "want ", ID_BYTES, ret_id))
+        return RESTIC_CORRUPT_PACK;
+    if (has(line, "invalid data returned") && has(line, "<index/"))
+        return RESTIC_CORRUPT_INDEX;
+    if (has(line, "invalid data returned") && names_id(line, "<snapshot/", FILE_ID_BYTES, ret_id))
+        return RESTIC_CORRUPT_SNAPSHOT;
+    if (has(line, " not found in index") || has(line, " not found in repository"))
+        return RESTIC_MISSING_BLOB;
+    return has(line, "ciphertext verification failed") ? RESTIC_CORRUPT_BLOB : RESTIC_NO_DAMAGE;
 }

@@ -135,7 +135,7 @@ def restic_is_confined_and_a_killed_run_leaves_no_lock(h: hosts.Hosts) -> None:
     status = (process / "status").read_text()
     assert all(line in status for line in ("CapEff:\t0000000000000002", "NoNewPrivs:\t1", "Seccomp:\t2")), status
     assert "536870912" in (process / "limits").read_text() and len((process / "net/dev").read_text().splitlines()) < 12
-    same(sorted(set(os.listdir(process / "root")) - {"lib64"}), ["dev", "errors", "etc", "lib", "output", "repository", "usr", "volumes", "work"])
+    same(sorted(set(os.listdir(process / "root")) - {"lib64"}), ["dev", "etc", "lib", "output", "repository", "usr", "volumes", "work"])
     assert os.statvfs(process / "root/volumes/shop/copy").f_flag & os.ST_RDONLY
     os.kill(found[0], signal.SIGKILL)
     shop.reaches("local", "copy", "Failed", "killed by signal 9")

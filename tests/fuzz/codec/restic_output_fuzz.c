@@ -21,12 +21,27 @@ static void check_snapshots(struct arena *a, const struct json *snapshots)
         abort();
 }
 
+/* The ID becomes a file name and an argument. */
+static void check_line(struct str line)
+{
+    struct str id;
+    uint8_t bytes[32];
+    const struct restic_request request = restic_output_request(line);
+    const enum restic_damage damage = restic_output_damage(line, &id);
+    if (request.name.n + request.cause.n > line.n || id.n > 2 * sizeof bytes ||
+        (id.n && hex_decode(bytes, id.n / 2, id) < 0) ||
+        (!id.n && (damage == RESTIC_CORRUPT_PACK || damage == RESTIC_CORRUPT_SNAPSHOT)))
+        abort();
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct str text = str_make(data, size);
     CLEANUP_ARENA struct arena a;
     struct json *snapshots;
     arena_init(&a, 64 << 20);
+    for (struct str rest = text, line; str_split(&rest, '\n', &line);)
+        check_line(line);
     (void)restic_output_version(text);
     (void)restic_output_summary(&a, text);
     if (str_find_byte(restic_output_error(&a, text), '\n') >= 0)

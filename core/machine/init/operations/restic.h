@@ -14,14 +14,19 @@
  *   verify   part, parts     -> damaged, warning. It reads that part of the data, from 1; parts 0:
  *                            none. Damage is no failure: the warning describes it, and what is lost
  *                            has left the index, so that a backup with `force` stores it again
- *   list     namespace, claim    -> points, as restic_points gives them (lib/codec/restic_output.h);
- *                            none if the target can be read and has no such repository
- *   restore  snapshot, namespace, claim, part, path, sizeBytes, make, encryption    -> warning
- *   stop     lane: "read" or "write". Ends that lane's step, which fails. It needs no other argument
+ *   list     namespace, claim    -> points, as restic_points gives them
+ * (lib/codec/restic_output.h); none if the target can be read and has no such repository restore
+ * snapshot, namespace, claim, part, path, sizeBytes, make, encryption    -> warning stop     lane:
+ * "read" or "write". Returns once that lane's step has failed and its processes have ended. It
+ * misses one that is only just starting. It needs no other argument
  *
  * `list` and `restore` are the read lane, and the others the write lane. One step of each lane can
  * run at a time: -E_BUSY. A step that makes no progress for some minutes fails with -E_TIMEOUT and
  * restic's last complaint.
+ *
+ * Each lane keeps restic's cache between steps. A failure, `expire`, `verify` and `stop` remove it,
+ * so the node also stops a lane that has become idle. `expire` can fail on a damaged repository
+ * until `verify` has repaired it. `parts` is at most 256. `hasBackups` also applies to `list`.
  *
  * `attempt` is 16 hexadecimal digits, the same for the volumes of one copy. A restore changes
  * nothing that pods see: it fills the volume's staging directory, for

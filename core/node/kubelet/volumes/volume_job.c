@@ -168,14 +168,14 @@ static void stopped(void *ctx, const struct operation_result *r)
         log_warn("cannot stop restic: %s", r->message);
 }
 
-static void stop_lane(struct volume_job *j)
+void volume_job_stop_lane(struct node *n, enum volume_lane lane)
 {
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    const struct machine_operations *o = &j->node->o.operations;
+    const struct machine_operations *o = &n->o.operations;
     struct json *arguments = json_new(&a, JSON_OBJECT);
     json_set_cstr(&a, arguments, "action", "stop");
-    json_set_cstr(&a, arguments, "lane", lane_names[j->lane]);
+    json_set_cstr(&a, arguments, "lane", lane_names[lane]);
     if (!a.failed)
         (void)!o->request(o->self, OPERATION_RESTIC, arguments, -1, stopped, NULL);
 }
@@ -186,9 +186,10 @@ static void step_ended(void *ctx, const struct operation_result *r)
     struct volume_job *j = ctx;
     operation_done_fn *done = j->step_done;
     j->step_done = NULL;
+    j->all->idle_at_ms[j->lane] = loop_now_ms(j->node->loop) + VOLUME_LANE_IDLE_MS;
     loop_timer_cancel(j->node->loop, &j->timer);
     if (r->rc == -E_BUSY)
-        stop_lane(j);
+        volume_job_stop_lane(j->node, j->lane);
     done(j, r);
 }
 
@@ -212,7 +213,7 @@ static void on_timer(void *ctx)
     if (j->reporting) {
         report_next(j);
     } else if (j->step_done) {
-        stop_lane(j);
+        volume_job_stop_lane(j->node, j->lane);
         loop_timer_set(j->node->loop, &j->timer, VOLUME_JOB_POLL_MS);
     } else if (j->copy) {
         postpone(j);

@@ -59,6 +59,9 @@ void volume_jobs_set(struct volume_jobs *all, const char *name, struct object *o
     const struct json *job = object ? object_read(object, &a) : NULL;
     if (!object || (job && volume_job_type(job) == VOLUME_JOB_TYPES))
         return;
+    for (enum volume_lane lane = 0; lane < VOLUME_LANES && !all->orders.count; lane++)
+        if (!all->idle_at_ms[lane]) /* an earlier process may have left a cache */
+            all->idle_at_ms[lane] = loop_now_ms(all->node->loop) + VOLUME_LANE_IDLE_MS;
     if (!order && (!job || !(order = mem_zalloc(sizeof *order)) ||
                    map_set(&all->orders, str_of(name), order, NULL) < 0)) {
         log_warn("volume job %s: out of memory", name);
@@ -127,6 +130,19 @@ static bool is_before(const struct volume_order *order, const struct volume_orde
     return strcmp(order->object->name, other->object->name) < 0;
 }
 
+/* The pause keeps `stop` from meeting the next job's step. */
+static int64_t release_if_idle(struct volume_jobs *all, enum volume_lane lane, int64_t now_ms)
+{
+    if (all->idle_at_ms[lane] > now_ms)
+        return all->idle_at_ms[lane];
+    if (all->idle_at_ms[lane]) {
+        volume_job_stop_lane(all->node, lane);
+        all->idle_at_ms[lane] = 0;
+        all->paused_until_ms[lane] = now_ms + VOLUME_JOB_POLL_MS;
+    }
+    return INT64_MAX;
+}
+
 /* Returns when the lane has to be looked at again. Annotations count only without objects: a leader
  * that has just learned of this release removes them soon. */
 static int64_t fill_lane(struct volume_jobs *all, enum volume_lane lane, int64_t now_ms)
@@ -149,8 +165,10 @@ static int64_t fill_lane(struct volume_jobs *all, enum volume_lane lane, int64_t
         else if (is_before(order, next))
             next = order;
     }
-    if (!next)
-        return wake_ms;
+    if (!next) {
+        const int64_t idle_ms = release_if_idle(all, lane, now_ms);
+        return idle_ms < wake_ms ? idle_ms : wake_ms;
+    }
     if (node_recovered(all->node) && !node_is_offline(all->node)) {
         next->last_ms = now_ms;
         volume_job_start(all, next, lane);

@@ -10,7 +10,7 @@
 #include "node/kubelet/volumes/volume_copy.h"
 #include "node/kubelet/volumes/volume_jobs.h"
 
-enum { VOLUME_JOB_POLL_MS = 2000 };
+enum { VOLUME_JOB_POLL_MS = 2000, VOLUME_LANE_IDLE_MS = 30 * 1000 };
 
 enum volume_lane { VOLUME_LANE_READ, VOLUME_LANE_WRITE, VOLUME_LANES };
 
@@ -35,6 +35,7 @@ struct volume_jobs {
     struct map orders; /* by the object's name */
     struct volume_job *running[VOLUME_LANES];
     int64_t paused_until_ms[VOLUME_LANES];
+    int64_t idle_at_ms[VOLUME_LANES]; /* when restic's cache is removed; 0: there is none */
 };
 
 /* One attempt. Only a backup has several members. */
@@ -77,6 +78,8 @@ bool volume_jobs_is_backing_up(const struct volume_jobs *all, const char *volume
 
 void volume_job_start(struct volume_jobs *all, const struct volume_order *order,
                       enum volume_lane lane);
+/* Ends the lane's step, if there is one, and removes restic's cache. */
+void volume_job_stop_lane(struct node *n, enum volume_lane lane);
 void volume_job_free(struct volume_job *j);
 /* It ends as soon as it can, without a report. */
 void volume_job_cancel(struct volume_job *j);

@@ -1,0 +1,314 @@
+#!/usr/bin/env python3
+# binary: shipped
+"""The steps of a volume job with the host's restic, and again with the appliance's. Arguments select steps by words of their names."""
+
+import concurrent.futures
+import contextlib
+import os
+import shutil
+import stat
+import struct
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+from typing import Any, Callable, Iterator
+
+sys.path[:0] = [str(Path(__file__).resolve().parents[2] / "lib")]
+import hosts  # noqa: E402
+import steps  # noqa: E402
+from pods import same  # noqa: E402
+from restic_steps import Machine, Result, restic_version, result_of, the_appliances_restic  # noqa: E402
+from s3_directory import SILENCE, Fault  # noqa: E402
+from waiting import until  # noqa: E402
+
+MIB, LATIN_1 = 1 << 20, os.fsdecode(b"caf\xe9")
+ALL = {"part": 1, "parts": 1}
+ACL = struct.pack("<I" + 5 * "HHi", 2, 1, 7, -1, 2, 5, 1234, 4, 5, -1, 16, 5, -1, 32, 0, -1)
+CAPABILITY = struct.pack("<5I", 0x2000001, 1 << 10, 0, 0, 0)
+
+
+def with_photo(top: Path, bucket: bool = False) -> Machine:
+    m = Machine(top, bucket)
+    (m.volume("a") / "photo").write_bytes(os.urandom(2 * MIB))
+    m.back_up("a")
+    return m
+
+
+def has_photo(m: Machine) -> bool:
+    return (m.restore("a")[0] / "photo").read_bytes() == (m.volume("a") / "photo").read_bytes()
+
+
+@contextlib.contextmanager
+def mounted(kind: str, options: str, path: Path) -> Iterator[None]:
+    subprocess.run(["mount", "-t", kind, "-o", options, "small", path], check=True)
+    try:
+        yield
+    finally:
+        subprocess.run(["umount", "--lazy", path], check=True)
+
+
+# ---- points ----
+
+def an_interrupted_commit_is_restored_and_expires_whole(top: Path) -> None:
+    m = Machine(top)
+    same(m.points("a"), [])
+    m.step("open")
+    (m.volume("b") / "f").write_text("first")
+    run = m.next_run()
+    a, b = (m.step("backup", **run, **m.source(claim))["snapshot"] for claim in "ab")
+    same(m.points("b"), [])
+    m.step("commit", **run, snapshots=[a], incomplete=True)
+    [point] = m.points("b")
+    same((point["snapshot"][:8], point["time"], point["readTime"]), (b[:8], run["time"], "2001-09-09T01:46:41Z"))
+    m.step("expire", keep=1)
+    assert "some files were unreadable" in m.restore("b", snapshot=point["snapshot"])[1]
+    m.step("commit", **run, snapshots=[b])
+    (m.volume("b") / "f").write_text("second")
+    m.back_up("a", "b")
+    same((m.restore("b", snapshot=point["snapshot"])[0] / "f").read_text(), "first")
+    m.step("expire", keep=1)
+    same(len(m.files("snapshots")), 2)
+    assert "is no longer in the repository" in m.attempt("restore", **m.source("b"), snapshot=point["snapshot"])["error"]
+    same(list((m.data / "volumes/b+import").iterdir()), [])
+
+
+def an_unreadable_bucket_is_not_taken_for_an_empty_one(top: Path) -> None:
+    m = Machine(top, bucket=True)
+    same(m.points("a"), [])
+    m.server.fail(lambda method, key: (403, "denied"))
+    assert "Access Denied" in m.attempt("list", claim="a")["error"]
+
+
+# ---- what comes back ----
+
+def describe(top: Path) -> dict[str, Any]:
+    def one(path: Path) -> Any:
+        s = path.lstat()
+        content = os.readlink(path) if path.is_symlink() else path.is_file() and path.read_bytes()
+        return (s.st_mode, s.st_uid, s.st_mtime_ns, s.st_nlink, content,
+                {name: os.getxattr(path, name, follow_symlinks=False) for name in os.listxattr(path, follow_symlinks=False)})
+    return {ascii(str(path.relative_to(top))): one(path) for path in (top, *top.rglob("*"))}
+
+
+def fill_with_attributes(volume: Path) -> None:
+    (directory := volume / "outer/inner").mkdir(parents=True)
+    (file := directory / LATIN_1).write_text("text")
+    os.link(file, directory / "hard")
+    for link in volume / "link", directory / "link":
+        link.symlink_to(LATIN_1)
+        os.lchown(link, 12, 34)
+        os.setxattr(link, "trusted.link", b"1", follow_symlinks=False)
+    os.mknod(volume / "whiteout", stat.S_IFCHR, 0)
+    for name, value in {"security.NTACL": b"\0\xff", "user.plain": b"", f"user.{LATIN_1}": b"1", "system.posix_acl_access": ACL,
+                        "security.capability": CAPABILITY}.items():
+        os.setxattr(file, name, value)
+    os.setxattr(directory, "system.posix_acl_default", ACL)
+    os.setxattr(volume, "trusted.overlay.opaque", b"y")
+
+
+def names_links_and_attributes_come_back(top: Path) -> None:
+    m = Machine(top)
+    fill_with_attributes(volume := m.volume("a"))
+    m.back_up("a")
+    staged, warning = m.restore("a")
+    same((describe(staged), warning), (describe(volume), ""))
+    staged, warning = m.restore("a", part="outer/inner")
+    same((describe(staged / "inner"), os.listdir(staged), warning), (describe(volume / "outer/inner"), ["inner"], ""))
+    with mounted("ramfs", "mode=700", m.data / "volumes"):  # it has no extended attributes
+        warning = m.restore("a")[1]
+    assert "extended attributes or link targets are missing, first the attribute" in warning and "cannot restore the attribute trusted." in warning, warning
+
+
+def a_snapshot_of_0_4_0_names_what_it_lacks(top: Path) -> None:
+    m = Machine(top)
+    m.step("open")
+    fill_with_attributes(m.volume("a"))
+    os.removexattr(m.volume("a") / "outer/inner/hard", f"user.{LATIN_1}")
+    subprocess.run(["unshare", "--mount", "sh", "-ec", 'mount -t tmpfs root "$0/target/root"; cd "$0/target/root"; mkdir -p volumes/shop/a usr lib lib64 tmp r;'
+                    'for d in usr lib lib64; do [ ! -e /$d ] || mount --rbind /$d $d; done; mount --bind "$1" volumes/shop/a; mount --bind "$2" r;'
+                    'RESTIC_PASSWORD=$3 chroot . restic -q --no-cache -r /r backup --tag cluster=own,backup=daily,time=1 /volumes/shop/a',
+                    m.top, m.volume("a"), m.repository, m.job["secrets"]["password"]], check=True, preexec_fn=(m.top / "target/root").mkdir)
+    staged, warning = m.restore("a")
+    assert "extended attributes or link targets are missing, first the " in warning, warning
+    same(os.getxattr(staged / "outer/inner/hard", "security.capability"), CAPABILITY)
+    assert os.readlink(staged / "link") == LATIN_1 or "the target of /link" in warning, warning
+
+
+def a_sparse_file_needs_no_more_space_than_it_had(top: Path) -> None:
+    m = Machine(top)
+    with mounted("tmpfs", "size=40m,mode=700", m.data / "volumes"):
+        with open(image := m.volume("a") / "image", "wb") as f:
+            for offset in range(0, 60 * MIB, 64 << 10):
+                f.seek(offset)
+                f.write(os.urandom(4096))
+            f.truncate(100 * MIB + 1)
+        m.back_up("a")
+        staged, warning = m.restore("a")
+        same(((staged / "image").stat().st_blocks, warning), (image.stat().st_blocks, ""))
+        assert (staged / "image").read_bytes() == image.read_bytes()
+
+
+# ---- damage ----
+
+def flip_a_bit(path: Path) -> None:
+    data = bytearray(path.read_bytes())
+    data[20] ^= 1
+    path.write_bytes(data)
+
+
+def is_found(m: Machine, remedy: str = "The next backup stores its data again", **part: int) -> None:
+    result = m.step("verify", **part)
+    assert result["damaged"] and remedy in result["warning"], result
+
+
+def is_healed(m: Machine) -> None:
+    """An older snapshot can stay damaged: its directories are not stored again."""
+    m.back_up("a", force=True)
+    assert has_photo(m)
+    m.step("expire", keep=1)
+    same(m.step("verify", **ALL), {"damaged": False})
+
+
+def lost_objects_are_stored_again(top: Path) -> None:
+    m = with_photo(top, bucket=True)
+    same(m.step("verify", **ALL), {"damaged": False})
+    for lose in (lambda: m.files("data")[-1].unlink(), lambda: m.files("data")[0].unlink(), lambda: m.files("index")[-1].unlink(),
+                 lambda: os.truncate(m.files("data")[-1], MIB)):
+        lose()
+        is_found(m)
+        is_healed(m)
+
+
+def flipped_bits_in_a_directory_are_stored_again(top: Path) -> None:
+    m = with_photo(top)
+    flip_a_bit(pack := m.files("data")[-1])
+    part = int(pack.name[:2], 16) % 2 + 1
+    same(m.step("verify", part=3 - part, parts=2), {"damaged": False})
+    is_found(m, part=part, parts=2)
+    is_healed(m)
+    for kind in "data", "index", "snapshots":  # the smallest pack has directories
+        m.back_up("a")  # which caches an intact copy
+        flip_a_bit(m.files(kind)[0])
+        is_found(m)
+        is_healed(m)
+
+
+def a_flipped_bit_in_a_bucket_is_reported_until_it_is_gone(top: Path) -> None:
+    m = with_photo(top, bucket=True)
+    flip_a_bit(pack := m.files("data")[-1])
+    if restic_version() < 17:
+        is_found(m, f"delete its object data/{pack.name[:2]}/{pack.name}", **ALL)
+        is_found(m, pack.name)
+        pack.unlink()
+    is_found(m, **ALL)
+    is_healed(m)
+    m.back_up("a")
+    m.step("stop", lane="read")
+    flip_a_bit(snapshot := m.files("snapshots")[0])
+    is_found(m, f"delete its object snapshots/{snapshot.name[:10]}")
+    listed = m.step("list", claim="a")
+    assert len(listed["points"]) == 1 and "corrupt snapshot" in listed["warning"], listed
+
+
+# ---- lanes ----
+
+def stop_ends_only_its_lane_and_leaves_no_lock(top: Path) -> None:
+    m = with_photo(top, bucket=True)
+    [point] = m.points("a")
+    (m.volume("a") / "new").write_text("new")
+    m.server.fail(lambda method, key: SILENCE if "/data/" in key and method == "PUT" else None)
+    backup = m.start("backup", **m.next_run(), **m.source("a"))
+    until(lambda: m.files("locks"))
+    same(m.attempt("open")["code"], "busy")
+    assert has_photo(m)
+    m.server.fail(lambda method, key: SILENCE if "/data/" in key or method == "DELETE" else None)
+    restore = m.start("restore", **m.source("a"), snapshot=point["snapshot"])
+    m.server.requests.clear()
+    until(lambda: [key for method, key in m.server.requests if method == "GET" and "/data/" in key])
+    m.step("stop", lane="write")
+    same((result_of(backup)["error"], restore.poll(), len(m.files("locks"))), ("restic was stopped", None, 1))
+    lock, content = m.files("locks")[0], m.files("locks")[0].read_bytes()
+    m.step("stop", lane="read")
+    same((result_of(restore)["error"], os.listdir(m.data / "restic")), ("restic was stopped", ["lock"]))
+    m.server.fail()
+    until(lambda: not lock.exists())
+    lock.write_bytes(content)
+    same(m.step("verify"), {"damaged": False})
+
+
+def no_data_is_pruned_during_a_restore(top: Path) -> None:
+    m = with_photo(top, bucket=True)
+    [point], pack, photo = m.points("a"), m.files("data")[-1], (m.volume("a") / "photo").read_bytes()
+    (m.volume("a") / "photo").unlink()
+    m.back_up("a")
+    m.server.fail(lambda method, key: SILENCE if key.endswith(pack.name) and method == "GET" else None)
+    restore = m.start("restore", **m.source("a"), snapshot=point["snapshot"])
+    until(lambda: [key for method, key in m.server.requests if key.endswith(pack.name) and method == "GET"])
+    m.step("expire", keep=1)
+    m.server.fail()
+    same(result_of(restore), {})
+    assert (m.data / "volumes/a+import/photo").read_bytes() == photo
+    m.back_up("a")
+    m.step("expire", keep=1)
+    assert not pack.exists()
+
+
+def a_run_reads_each_snapshot_once_and_leaves_no_cache(top: Path) -> None:
+    m = with_photo(top, bucket=True)
+    m.step("expire", keep=1)
+    same(os.listdir(m.data / "restic"), ["lock"])
+    [snapshot] = m.files("snapshots")
+    m.server.requests.clear()
+    m.back_up("b")
+    m.back_up("c")
+    m.step("expire", keep=1)
+    same(len([key for _, key in m.server.requests if key.endswith(snapshot.name)]), 1)
+
+
+def stuck_steps_fail_with_what_the_server_said(top: Path) -> None:
+    """They wait for the real deadline, all at once."""
+    def attempt(action: str, methods: str, directory: str, fault: Fault) -> Result:
+        m = with_photo(top, bucket=True)
+        m.step("stop", lane="write")
+        (m.volume("a") / "photo").write_bytes(os.urandom(MIB))
+        m.server.fail(lambda method, key: fault if method in methods and directory in key else None)
+        try:
+            return m.attempt(action, **m.next_run(), **m.source("a"), **ALL)
+        finally:
+            m.server.fail()
+    full = "cannot write to the target, which may be full: Save("
+    cases: list[tuple[str, str, str, Fault, list[str]]] = [
+        ("backup", "PUT", "/data/", (507, "no room"), [full, "no room"]), ("backup", "PUT", "/data/", (503, "no room"), [full, "no room"]),
+        ("backup", "PUT", "", (403, "over quota, test-secret-key"), [full, "over quota"]),
+        ("backup", "PUT", "/data/", SILENCE, ["the target does not respond within 120 s"]),
+        ("verify", "GET", "/data/", (500, "away"), ["away"]), ("list", "GET", "/snapshots/", (500, "away"), ["away"])]
+    with concurrent.futures.ThreadPoolExecutor(len(cases)) as pool:
+        for case, result in zip(cases, pool.map(lambda c: attempt(*c[:4]), cases)):
+            assert all(words in result.get("error", "") for words in case[4]) and "test-secret" not in result["error"], (case, result)
+
+
+STEPS: list[Callable[[Path], None]] = [
+    an_interrupted_commit_is_restored_and_expires_whole, an_unreadable_bucket_is_not_taken_for_an_empty_one, names_links_and_attributes_come_back,
+    a_snapshot_of_0_4_0_names_what_it_lacks, a_sparse_file_needs_no_more_space_than_it_had, lost_objects_are_stored_again,
+    flipped_bits_in_a_directory_are_stored_again, a_flipped_bit_in_a_bucket_is_reported_until_it_is_gone, stop_ends_only_its_lane_and_leaves_no_lock,
+    no_data_is_pruned_during_a_restore, a_run_reads_each_snapshot_once_and_leaves_no_cache, stuck_steps_fail_with_what_the_server_said]
+
+
+def main() -> int:
+    def attempt(step: Callable[[Path], None], appliance: bool) -> None:
+        with the_appliances_restic(top) if appliance else contextlib.nullcontext():
+            step(top)
+    hosts.enter_namespace()
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    top = Path(tempfile.mkdtemp())
+    cases = [(f"{step.__name__.replace('_', ' ')} ({whose} restic)", step, whose == "the appliance's")
+             for whose in ("the host's", "the appliance's") for step in STEPS]
+    try:
+        return int(not all([steps.attempt(name, attempt, step, appliance) for name, step, appliance in cases
+                            if any(words in name for words in sys.argv[1:] or [""])]))
+    finally:
+        shutil.rmtree(top)
+
+
+sys.exit(main())
