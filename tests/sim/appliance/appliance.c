@@ -10,7 +10,7 @@
 
 #include "keelson_version.h"
 
-enum { VERSION_BYTES = 64, MAX_PENDING = 4 };
+enum { VERSION_BYTES = 64, MAX_PENDING = 8 };
 
 /* Replaces that of lib/base/version.h. It has no commit, so that a seed keeps its meaning. */
 char keelson_version[VERSION_BYTES] = KEELSON_RELEASE;
@@ -39,6 +39,12 @@ static void respond(void *ctx)
 {
     struct pending *p = ctx;
     const struct pending copy = *p;
+    if (p->call.running) {
+        p->call.arguments = NULL;
+        world_call(APPLIANCE_CALL, &p->call);
+        loop_timer_set(loop, &p->timer, p->call.delay_ms);
+        return;
+    }
     p->done = NULL;
     copy.done(copy.ctx, &copy.call.result);
 }

@@ -19,6 +19,8 @@ struct appliance_call {
     /* Set by the simulator. The operation has taken effect, and its response takes delay_ms. */
     struct operation_result result;
     int64_t delay_ms;
+    /* Unless this is set: then the call is repeated after delay_ms, without its arguments. */
+    void *running;
 };
 
 #endif

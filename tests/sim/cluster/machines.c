@@ -75,6 +75,7 @@ void machine_power_off(struct machine *m)
     if (m->power_cuts++)
         return;
     pods_power_off(m->id);
+    restic_power_off(m->id);
     world_power(m->id, false);
 }
 

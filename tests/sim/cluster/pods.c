@@ -55,8 +55,8 @@ static void stopping(int machine, const struct fake_container *c)
 
 void pods_observe(void)
 {
-    containers_observe(
-        &(struct container_hooks){starting, stopping, volumes_check_removal, volumes_check_move});
+    containers_observe(&(struct container_hooks){starting, stopping, volumes_check_removal,
+                                                 volumes_check_move, volumes_check_replacement});
 }
 
 void pods_power_off(int machine)

@@ -100,9 +100,9 @@ void volume_restore(void)
     static bool restoring; /* a lock: the ledger allows one restore at a time */
     owner_lock(&restoring);
     UNTIL(owner_delete(path) ?: owner_is_gone(path));
-    volumes_allow_restore(claim);
+    volumes_allow_restore(claim, FIRST_BACKUP);
     UNTIL(restore(pod, claim));
-    volumes_allow_restore(NULL);
+    volumes_allow_restore(NULL, NULL);
     restoring = false;
 }
 

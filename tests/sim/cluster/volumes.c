@@ -7,6 +7,7 @@
 #include "lib/base/map.h"
 #include "lib/base/str_buffer.h"
 #include "tests/sim/cluster/machines.h"
+#include "tests/sim/cluster/restic.h"
 #include "tests/sim/cluster/workloads.h"
 
 enum { MAX_VOLUMES = 256 };
@@ -15,7 +16,7 @@ static struct volume ledger[MAX_VOLUMES];
 static size_t count;
 static struct map deletable_pods; /* by name */
 static struct map wiped;          /* the names of volumes and Nodes on wiped disks */
-static const char *restorable_claim;
+static const char *restorable_claim, *chosen_backup;
 
 #define EACH(v) for (struct volume *v = ledger; v < ledger + count; v++)
 
@@ -44,8 +45,24 @@ struct volume *volumes_find(const char *namespace, const char *pod)
     return newest;
 }
 
-static void check_rows(const struct volume *v)
+static void note_restore(struct volume *v)
 {
+    if (!v->next_restore || !str_is(world_read(v->machine, rows_path(v)), v->next_rows))
+        return;
+    sim_trace("node%d: the volume %s of %s is restored", v->machine + 1, v->name, v->pod);
+    if (!cstr_eq(v->rows, v->next_rows)) {
+        if (v->restore && cstr_eq(v->restore, v->next_restore))
+            sim_fail("the volume %s of %s is restored again, and loses new rows", v->name, v->pod);
+        v->replaced_rows = v->rows;
+    }
+    v->restore = v->next_restore;
+    v->rows = v->next_rows;
+    v->next_restore = NULL;
+}
+
+static void check_rows(struct volume *v)
+{
+    note_restore(v);
     if (!str_is(world_read(v->machine, rows_path(v)), v->rows))
         sim_fail("the volume %s of %s/%s has lost its rows", v->name, v->namespace, v->pod);
 }
@@ -110,6 +127,8 @@ static bool is_in_use(const struct volume *v)
 void volumes_check_copy(int machine, const char *name, const char *rows)
 {
     EACH (v)
+        note_restore(v);
+    EACH (v)
         if (v->machine == machine && cstr_eq(v->name, name) && !v->given_up &&
             !str_starts(str_of(v->rows), str_of(rows)) &&
             !str_starts(str_of(v->replaced_rows), str_of(rows)))
@@ -124,38 +143,41 @@ const char *volumes_expect_back(struct volume *v)
     return NULL;
 }
 
-void volumes_allow_restore(const char *claim)
+void volumes_allow_restore(const char *claim, const char *backup)
 {
     restorable_claim = claim;
+    chosen_backup = backup;
 }
 
-void volumes_replace_rows(int machine, const char *directory, const char *namespace,
-                          const char *claim, const char *uid, const char *rows)
+void volumes_check_replacement(int machine, const char *directory, const char *uid)
 {
+    const struct restic_record *r = restic_staged(machine, directory);
     struct fake_pod pod = {0};
-    STR_MUST_COPY(pod.namespace, sizeof pod.namespace, str_of(namespace));
-    STR_MUST_COPY(pod.name, sizeof pod.name, str_of(claim + strlen(CLAIM_TEMPLATE "-")));
+    if (!r)
+        sim_fail("node%d replaces %s with nothing", machine + 1, directory);
+    STR_MUST_COPY(pod.namespace, sizeof pod.namespace, str_of(r->namespace));
+    STR_MUST_COPY(pod.name, sizeof pod.name, str_of(r->claim + strlen(CLAIM_TEMPLATE "-")));
     STR_MUST_COPY(pod.volume, sizeof pod.volume, str_of(directory));
     struct volume *v = find_or_add(machine, &pod);
-    sim_trace("node%d: the volume %s of %s is restored", machine + 1, v->name, v->pod);
-    if (!restorable_claim || !cstr_eq(restorable_claim, claim) || !cstr_eq(v->pod, pod.name))
+    if (!restorable_claim || !cstr_eq(restorable_claim, r->claim) || !cstr_eq(v->pod, pod.name))
         sim_fail("the volume %s of %s is restored, which nobody has asked for", v->name, v->pod);
+    if (!cstr_eq(r->backup, chosen_backup) || r->attempt->committed_ns == NEVER)
+        sim_fail("the volume %s of %s gets data that is no backup of %s", v->name, v->pod,
+                 chosen_backup);
     if (is_in_use(v))
         sim_fail("the volume %s of %s is restored while it is in use", v->name, v->pod);
-    if (v->restore && cstr_eq(v->restore, uid) && !cstr_eq(v->rows, rows))
-        sim_fail("the volume %s of %s is restored again, and loses new rows", v->name, v->pod);
-    if (!cstr_eq(v->rows, rows))
-        v->replaced_rows = v->rows;
-    v->restore = uid;
-    v->rows = rows;
-    world_write(machine, rows_path(v), str_of(rows));
+    note_restore(v);
+    v->next_restore = uid;
+    v->next_rows = r->rows;
 }
 
 void volumes_check_restored(const char *uid)
 {
-    EACH (v)
+    EACH (v) {
+        note_restore(v);
         if (v->restore && cstr_eq(v->restore, uid))
             return;
+    }
     sim_fail("the VolumeRestore %s has succeeded without restoring anything", uid);
 }
 

@@ -15,8 +15,9 @@ struct volume {
     const char *directory, *name;
     const char *namespace, *pod;
     const char *rows;
-    const char *restore;       /* the UID of its last VolumeRestore, or NULL */
-    const char *replaced_rows; /* what it had before that */
+    const char *restore;                  /* the UID of its last VolumeRestore, or NULL */
+    const char *replaced_rows;            /* what it had before that */
+    const char *next_restore, *next_rows; /* a restore that may have taken effect, or NULL */
     bool deletable, given_up;
     bool kept; /* it was deleted, and its node has the data */
 };
@@ -34,11 +35,11 @@ void volumes_check_copy(int machine, const char *name, const char *rows);
 /* Once the deleted volume is in place again, it must stay. */
 const char *volumes_expect_back(struct volume *v);
 
-/* A restore may replace only the rows of the claim that the owner has named (NULL: none), only
- * while no pod uses them, and never after a pod has written to its own result. */
-void volumes_allow_restore(const char *claim);
-void volumes_replace_rows(int machine, const char *directory, const char *namespace,
-                          const char *claim, const char *uid, const char *rows);
+/* A restore may replace only the rows of the claim that the owner has named (NULL: none), only with
+ * a committed backup of it by that Backup, only while no pod uses them, and never after a pod has
+ * written to its own result. */
+void volumes_allow_restore(const char *claim, const char *backup);
+void volumes_check_replacement(int machine, const char *directory, const char *uid);
 void volumes_check_restored(const char *uid);
 
 void volumes_give_up(int machine); /* its disk is about to be wiped */

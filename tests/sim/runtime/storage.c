@@ -6,9 +6,11 @@
 #include "drivers/volume/deleted.h"
 #include "drivers/volume/replaced.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/field.h"
 #include "lib/base/str_buffer.h"
 #include "lib/port/disk_space.h"
 #include "lib/port/file.h"
+#include "lib/port/replaced_volume.h"
 #include "lib/port/volume_copy_call.h"
 #include "lib/port/volume_dir.h"
 #include "tests/sim/runtime/fake.h"
@@ -115,6 +117,10 @@ static void deleted_volume(void *self, enum deleted_volume_action action, const 
                                              .measure = measure_deleted};
     buf_init(&fields, 1 << 20);
     fake_call(TABLE_MOVE_VOLUME, (struct table_request){.path = path, .action = action});
+    struct table_request replacement = {.path = path};
+    if (action == DELETED_VOLUME_REPLACE &&
+        field_get(record, REPLACED_VOLUME_REQUEST, &replacement.content))
+        fake_call(TABLE_REPLACE_VOLUME, replacement);
     int rc = 0;
     if (dir_fd >= 0)
         rc = deleted_volume_perform(&call, &fields, &err);

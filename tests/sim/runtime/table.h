@@ -69,9 +69,10 @@ enum table_call {
     TABLE_SIGNAL,
     TABLE_WRITE_FILE,
     TABLE_REMOVE_TREE,
-    TABLE_MOVE_VOLUME,  /* only announces an action on a deleted volume */
-    TABLE_COPY_FILES,   /* from the directory `source` into `path` */
-    TABLE_SWEEP_COPIES, /* in `path`, except those with the IDs in `kept` */
+    TABLE_MOVE_VOLUME,    /* only announces an action on a deleted volume */
+    TABLE_REPLACE_VOLUME, /* only announces it. `content` is the request */
+    TABLE_COPY_FILES,     /* from the directory `source` into `path` */
+    TABLE_SWEEP_COPIES,   /* in `path`, except those with the IDs in `kept` */
 };
 
 #endif

@@ -114,6 +114,11 @@ long containers_call(int machine, int operation, void *argument)
         if (hooks.moving)
             hooks.moving(machine, r->path, r->action);
         break;
+    case TABLE_REPLACE_VOLUME:
+        if (hooks.replacing)
+            hooks.replacing(machine, sim_text("%s", r->path),
+                            sim_text(STR_FMT, STR_ARG(r->content)));
+        break;
     case TABLE_COPY_FILES:
         copy_files(machine, r);
         break;

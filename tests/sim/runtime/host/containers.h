@@ -10,6 +10,8 @@ struct container_hooks {
     void (*stopping)(int machine, const struct fake_container *c); /* at its first signal */
     void (*removing)(int machine, const char *directory);
     void (*moving)(int machine, const char *directory, enum deleted_volume_action action);
+    /* With staged files, for the VolumeRestore of that UID. A power cut may still prevent it. */
+    void (*replacing)(int machine, const char *directory, const char *uid);
 };
 
 void containers_observe(const struct container_hooks *hooks);
