@@ -44,8 +44,11 @@ static int view_read(struct volume_view *view, struct object *o, struct str clus
     view->backup = object_json(o, a);
     view->status = json_path(view->backup, "status.volumes");
     view->run = json_path_str(view->backup, "status.time");
-    if (!view->run.n) /* its files are lost */
-        view->run = json_path_str(view->status, "time");
+    view->revision = json_path_i64(view->backup, "status.revision", 0);
+    if (!view->run.n || view->revision < json_path_i64(view->status, "revision", 0)) {
+        view->run = json_path_str(view->status, "time"); /* its file is lost: no run is repeated */
+        view->revision = json_path_i64(view->status, "revision", 0);
+    }
     view->is_new = !str_eq(json_path_str(view->status, "cluster"), cluster);
     view->is_inherited = view->is_new && json_get(view->status, "cluster");
     view->has_new_run =

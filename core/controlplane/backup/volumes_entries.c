@@ -32,7 +32,7 @@ static void set_phase(struct arena *a, struct json *entry, const char *phase, st
 }
 
 /* A node that has had a job may have a snapshot that it never reported. */
-static void set_node(struct arena *a, struct json *entry, struct str node, bool *truncated)
+static void set_node(struct arena *a, struct json *entry, struct str node)
 {
     const struct str before = json_path_str(entry, "node");
     if (before.n && !str_eq(before, node)) {
@@ -42,7 +42,7 @@ static void set_node(struct arena *a, struct json *entry, struct str node, bool 
             if (str_eq(json_str(n), node))
                 continue;
             if (json_count(former) == MAX_FORMER_NODES)
-                *truncated = true;
+                json_set_bool(a, entry, "truncated", true);
             else
                 json_append(a, former, json_clone(a, n));
         }
@@ -60,13 +60,12 @@ static void take_size(struct arena *a, struct json *entry, const struct json *jo
         json_set_i64(a, entry, name, bytes);
 }
 
-static void take_last_run(struct arena *a, struct json *entry, const struct volume_claim *c,
-                          bool *truncated)
+static void take_last_run(struct arena *a, struct json *entry, const struct volume_claim *c)
 {
     const struct str run = volume_job_last_run(c->job);
     if (!run.n || (!c->has_job && str_cmp(run, json_path_str(entry, "time")) <= 0))
         return;
-    set_node(a, entry, json_path_str(c->job, "spec.nodeName"), truncated);
+    set_node(a, entry, json_path_str(c->job, "spec.nodeName"));
     json_set_str(a, entry, "time", run);
     take_size(a, entry, c->job, "sizeBytes");
     take_size(a, entry, c->job, "addedBytes");
@@ -88,7 +87,7 @@ static void take_phase(struct arena *a, struct json *entry, const struct json *j
 }
 
 static void describe_usable(struct arena *a, struct json *entry, const struct volume_view *view,
-                            const struct volume_claim *c, bool *truncated)
+                            const struct volume_claim *c)
 {
     const struct str volume = json_path_str(c->volume, "metadata.name");
     if (c->has_job)
@@ -101,7 +100,7 @@ static void describe_usable(struct arena *a, struct json *entry, const struct vo
     if (c->is_due && !json_get(entry, "dueTime"))
         set_phase(a, entry, "Pending", STR(""), view->run);
     if (json_get(entry, "dueTime") || !json_get(entry, "node"))
-        set_node(a, entry, volume_pass_node_of(c->volume), truncated);
+        set_node(a, entry, volume_pass_node_of(c->volume));
     json_set_str(a, entry, "volumeName", volume);
     json_remove(entry, "encrypted");
     if (storage_is_encrypted(c->volume))
@@ -109,7 +108,7 @@ static void describe_usable(struct arena *a, struct json *entry, const struct vo
 }
 
 struct json *volume_entry_new(struct arena *a, const struct volume_view *view,
-                              const struct volume_claim *c, bool *truncated)
+                              const struct volume_claim *c)
 {
     struct json *entry = c->entry ? json_clone(a, c->entry) : json_new(a, JSON_OBJECT);
     struct str name = c->key, ns = STR("");
@@ -117,9 +116,11 @@ struct json *volume_entry_new(struct arena *a, const struct volume_view *view,
     json_set_str(a, entry, "namespace", ns);
     json_set_str(a, entry, "name", name);
     json_remove(entry, "volumeName");
-    take_last_run(a, entry, c, truncated);
+    if (!c->entry && volume_job_last_run(c->job).n && json_get(view->status, "truncated"))
+        json_set_bool(a, entry, "truncated", true); /* it was left out for a while */
+    take_last_run(a, entry, c);
     if (c->selected && !c->skipped) {
-        describe_usable(a, entry, view, c, truncated);
+        describe_usable(a, entry, view, c);
         return entry;
     }
     set_phase(a, entry, c->selected ? "Skipped" : "Removed", str_of(c->skipped), STR(""));

@@ -95,6 +95,7 @@ struct volume_view {
     struct map entries;                 /* of that status, by NAMESPACE/NAME */
     struct map selected;   /* what the selector has said of each claim's last version */
     struct str run;        /* the time of the newest file */
+    int64_t revision;      /* of that file; 0: unknown */
     bool is_new;           /* the status is not this cluster's */
     bool is_inherited;     /* but that of the cluster that this one was restored from */
     bool has_new_run;      /* that the status has not moved to yet */
@@ -138,7 +139,7 @@ struct str volume_job_last_run(const struct json *job);
 
 /* The claim's entry in the arena `a`. NULL: it needs none. */
 struct json *volume_entry_new(struct arena *a, const struct volume_view *view,
-                              const struct volume_claim *c, bool *truncated);
+                              const struct volume_claim *c);
 
 struct volume_listed {
     const char *ns, *name;

@@ -9,6 +9,7 @@
  */
 #include "controlplane/backup/volumes_int.h"
 #include "kube/volume/restore_point.h"
+#include "lib/codec/time.h"
 
 struct pass {
     struct volume_pass *x;
@@ -60,6 +61,14 @@ static int distance_of(const struct json *list)
     return !reason.n ? 0 : str_is(reason, RESTORE_POINT_OLDER) ? 1 : 2;
 }
 
+static void take_point(struct pass *p, const struct json *job)
+{
+    json_set(p->a, p->status, "point", json_clone(p->a, json_path(job, "status.point")));
+    if (distance_of(job))
+        json_set_cstr(p->a, p->status, "reason",
+                      distance_of(job) == 1 ? RESTORE_POINT_OLDER : RESTORE_POINT_OTHER_CLUSTER);
+}
+
 static bool is_better(const struct json *list, const struct json *than)
 {
     int order = than ? distance_of(than) - distance_of(list) : 1;
@@ -107,13 +116,8 @@ static void resolve(struct pass *p)
         p->best ? distance_of(p->best) > 0 : json_path_bool(list, "status.missing", false);
     if (lacks_run && json_path_bool(p->spec, "allowOtherBackups", false))
         cache_each(p->x->v->backups, list_other_backup, p);
-    if (p->best && !p->awaits_lists) {
-        json_set(p->a, p->status, "point", json_clone(p->a, json_path(p->best, "status.point")));
-        if (distance_of(p->best))
-            json_set_cstr(p->a, p->status, "reason",
-                          distance_of(p->best) == 1 ? RESTORE_POINT_OLDER
-                                                    : RESTORE_POINT_OTHER_CLUSTER);
-    }
+    if (p->best && !p->awaits_lists)
+        take_point(p, p->best);
     if (!p->best && !p->awaits_lists && volume_job_has_phase(list, "Failed"))
         set_phase(p, "Failed", json_path_cstr(list, "status.message"));
     else
@@ -139,7 +143,9 @@ static void take_success(struct pass *p, const struct json *job)
     const char *warning = json_path_cstr(job, "status.message");
     if (read.n)
         json_set_str(p->a, p->status, "time", read);
-    if (!json_get(p->status, "point"))
+    if (!json_get(p->status, "point") && json_path(job, "status.point"))
+        take_point(p, job);
+    else if (!json_get(p->status, "point"))
         judge_unresolved(p, read);
     const char *why = restore_point_explain(p->a, p->status);
     set_phase(p, "Succeeded",
@@ -163,6 +169,22 @@ static void follow(struct pass *p, struct json *wanted)
         set_phase(
             p, "Pending",
             arena_printf(p->a, "waiting for node " STR_FMT " to restore it", STR_ARG(p->node)));
+}
+
+/* Of an annotation that was written before the format rose. */
+static bool take_old_success(struct pass *p)
+{
+    const struct json *result = volume_job_old_result(p->a, p->volume, VOLUME_JOB_OLD_RESTORE);
+    if (!volume_backup_has_phase(result, "Succeeded") ||
+        !json_equal(json_get(result, "request"), json_path(p->restore, "metadata.uid")))
+        return false;
+    struct json *job = json_new(p->a, JSON_OBJECT);
+    if (time_text_ms(json_path_str(result, "time"), 0))
+        json_set_path(p->a, job, "status.time", json_new_str(p->a, json_path_str(result, "time")));
+    json_set_path(p->a, job, "status.message",
+                  json_new_str(p->a, json_path_str(result, "message")));
+    take_success(p, job);
+    return true;
 }
 
 static void describe_for_node(struct pass *p)
@@ -200,7 +222,7 @@ static void describe(struct pass *p)
                            : "waiting for the PersistentVolumeClaim of this name");
     else if (!p->node.n)
         set_phase(p, "Failed", "the claim's volume is not a local one");
-    else
+    else if (!take_old_success(p))
         describe_for_node(p);
 }
 

@@ -71,7 +71,7 @@ static void list_claim(struct pass *p, const struct volume_claim *c, const char 
                        const char *name)
 {
     const bool is_bare = c->skipped && !c->job && !json_get(c->entry, "node");
-    struct json *entry = is_bare ? NULL : volume_entry_new(p->x->a, p->view, c, &p->truncated);
+    struct json *entry = is_bare ? NULL : volume_entry_new(p->x->a, p->view, c);
     if (c->selected)
         count_phase(p, entry);
     if (c->selected && volume_pass_node_of(c->volume).n)
@@ -178,7 +178,7 @@ static struct json *describe_bare(struct pass *p, const struct volume_listed *l)
     x.a = &scratch;
     const struct volume_claim c = volume_claim_examine(&x, p->view, p->name, l->ns, l->name);
     p->x->a->failed |= scratch.failed;
-    return volume_entry_new(p->x->a, p->view, &c, &p->truncated);
+    return volume_entry_new(p->x->a, p->view, &c);
 }
 
 static struct json *new_status(struct pass *p)
@@ -192,6 +192,8 @@ static struct json *new_status(struct pass *p)
     json_set_str(a, status, "cluster", p->x->cluster);
     if (p->view->run.n)
         json_set_str(a, status, "time", p->view->run);
+    if (p->view->revision)
+        json_set_i64(a, status, "revision", p->view->revision);
     if (json_count(p->counts))
         json_set(a, status, "counts", p->counts);
     if (p->truncated || json_path_bool(p->view->status, "truncated", false))

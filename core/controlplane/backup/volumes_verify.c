@@ -44,13 +44,15 @@ static bool has_failed(const struct json *job)
     return volume_backup_has_phase(json_get(job, "status"), "Failed");
 }
 
-static void advance(struct volume_pass *x, const char *backup, struct str node,
-                    const struct volume_node_runs *runs)
+static void advance(struct volume_pass *x, const struct volume_view *view, const char *backup,
+                    struct str node, const struct volume_node_runs *runs)
 {
     struct arena *a = x->a;
     const char *name = volume_job_name(a, VOLUME_JOB_VERIFY, str_of(backup), node);
     struct json *job = volume_pass_get(x, x->v->jobs, "", name);
-    const struct str run = json_path_str(job, "spec.time");
+    struct str run = json_path_str(job, "spec.time");
+    if (str_cmp(run, view->run) > 0) /* a wrong clock has dated it */
+        run = STR("");
     const bool exists = job != NULL, succeeded = volume_job_has_phase(job, "Succeeded");
     if ((exists && (!is_own(x, job) || !(succeeded || has_failed(job)))) ||
         str_cmp(runs->newest, run) <= 0 ||
@@ -80,7 +82,7 @@ void volume_verify_plan(struct volume_pass *x, const struct volume_view *view, c
         if (!is_own(x, jobs.at[i]) || !map_has(nodes, json_path_str(jobs.at[i], "spec.nodeName")))
             volume_pass_delete_job(x, jobs.at[i]);
     for (map_iter_init(nodes, &it); view && map_iter_next(nodes, &it, &node, &runs);)
-        advance(x, backup, node, runs);
+        advance(x, view, backup, node, runs);
 }
 
 static bool is_problem(const struct json *job)

@@ -42,6 +42,14 @@ const char *volume_job_name(struct arena *a, enum volume_job_type type, struct s
     return arena_printf(a, "%s-%s", types[type].prefix, text);
 }
 
+bool volume_job_name_is_reserved(struct str name)
+{
+    uint8_t digest[NAME_HASH_BYTES];
+    struct str prefix;
+    return str_split(&name, '-', &prefix) && name.n == 2 * sizeof digest &&
+           hex_decode(digest, sizeof digest, name) == 0;
+}
+
 struct str volume_job_claim(struct arena *a, const struct json *job)
 {
     return str_of(arena_printf(a, "%s/%s", json_path_cstr(job, "spec.claim.namespace"),

@@ -24,7 +24,6 @@
 
 #define VOLUME_JOBS_PATH "/apis/machine.keelson.dev/v1alpha1/volumejobs"
 
-/* A node runs those of a later type first. */
 enum volume_job_type {
     VOLUME_JOB_BACKUP,
     VOLUME_JOB_VERIFY,
@@ -46,6 +45,8 @@ const char *volume_job_type_name(enum volume_job_type type);
  * Backup, the UID of the VolumeRestore and for List also the Backup, or "". NULL: out of memory. */
 const char *volume_job_name(struct arena *a, enum volume_job_type type, struct str owner,
                             struct str subject);
+/* Whether it has the form of such a name. */
+bool volume_job_name_is_reserved(struct str name);
 /* NAMESPACE/NAME of spec.claim. */
 struct str volume_job_claim(struct arena *a, const struct json *job);
 /* A job without its node. */

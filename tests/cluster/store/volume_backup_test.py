@@ -77,6 +77,11 @@ def the_retry_succeeds_and_leaves_nothing_behind(h: hosts.Hosts) -> None:
     assert ".backup." not in json.dumps(h.api().list("pv")[0]["metadata"]["annotations"])
     assert "shop/data has a warning: the backup is on the same disk" in shop.keelson("health", status=None)
     same([as_node(h, "node1", "GET", f"nodemachines/node1/volumejob?{query}") for query in (f"job={world['job']}", "backup=once")], [409, 409])
+    assert "the job has succeeded" in kubectl(h, "patch", "volumejob", world["job"], "--subresource=status", "--type=merge", "-p", '{"status":{"phase":"Pending"}}', check=False)
+    spec = {"type": "List", "claim": {"namespace": NAMESPACE, "name": "data"}, "restore": {"backupName": "once"}}
+    forged = [thing("VolumeJob", "verify-" + "0" * 20, VERSION, spec=spec), thing("VolumeJob", "a", VERSION, spec={**spec, "type": "Check", "nodeName": "node1"}),
+              thing("VolumeJob", "a", VERSION, spec={**spec, "point": {"backupName": "other"}})]
+    same(kubectl(h, "create", "--validate=false", "-f", "-", check=False, input="\n".join(map(json.dumps, forged))).count("only the control plane may"), 3)
 
 
 def a_restore_waits_for_the_old_pod_and_holds_the_new_one(h: hosts.Hosts) -> None:

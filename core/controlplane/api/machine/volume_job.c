@@ -6,6 +6,8 @@
 #include "kube/volume/volume_job_old_form.h"
 #include "lib/codec/names.h"
 
+#define CONTROLLER_USER "system:serviceaccount:kube-system:backup-controller"
+
 static const struct kind_field fields[] = {{SELECTABLE("spec.nodeName")}, {.selector = NULL}};
 
 static const struct json *load(struct write *w, const char *group, const char *resource,
@@ -84,6 +86,21 @@ static void check_name(struct write *w, const struct field *f, struct str value,
         field_required(&w->errors, f, "");
 }
 
+/* The leader and the nodes trust the other jobs, and find them by their names. */
+static void check_author(struct write *w, const struct field *f, const struct json *spec)
+{
+    static const char reason[] = "only the control plane may create such a job";
+    if (cstr_eq(w->r->user.name, CONTROLLER_USER))
+        return;
+    if (volume_job_type(w->object) != VOLUME_JOB_LIST)
+        field_forbidden(&w->errors, FIELD(f, "type"), reason);
+    else if (json_get(spec, "point") || json_get(spec, "restoreUID") ||
+             json_get(spec, "backupName"))
+        field_forbidden(&w->errors, f, reason);
+    if (volume_job_name_is_reserved(json_path_str(w->object, "metadata.name")))
+        field_forbidden(&w->errors, FIELD(FIELD(NULL, "metadata"), "name"), reason);
+}
+
 static void validate(struct write *w)
 {
     const struct field *f = FIELD(NULL, "spec"), *claim = FIELD(f, "claim");
@@ -97,6 +114,7 @@ static void validate(struct write *w)
     if (type == VOLUME_JOB_TYPES)
         field_invalid_str(&w->errors, FIELD(f, "type"), json_path_str(spec, "type"),
                           "must be Backup, Verify, List, Restore or Check");
+    check_author(w, f, spec);
     check_name(w, FIELD(f, "nodeName"), node, names_dns1123_subdomain);
     if (type != VOLUME_JOB_VERIFY) {
         check_name(w, FIELD(claim, "namespace"), json_path_str(spec, "claim.namespace"),
@@ -104,13 +122,8 @@ static void validate(struct write *w)
         check_name(w, FIELD(claim, "name"), json_path_str(spec, "claim.name"),
                    names_dns1123_subdomain);
     }
-    if (type == VOLUME_JOB_LIST || type == VOLUME_JOB_RESTORE) {
+    if (type == VOLUME_JOB_LIST || type == VOLUME_JOB_RESTORE)
         volume_restore_validate_spec(w, FIELD(f, "restore"), json_get(spec, "restore"));
-    } else if (type != VOLUME_JOB_CHECK) {
-        check_name(w, FIELD(f, "backupName"), json_path_str(spec, "backupName"),
-                   names_dns1123_label);
-        backup_check_rights(w, FIELD(f, "backupName"), json_path_cstr(spec, "backupName"), "");
-    }
     if (type == VOLUME_JOB_LIST &&
         volume_job_old_form_is_needed(load(w, "", "nodes", STR(""), node)))
         field_invalid_str(&w->errors, FIELD(f, "nodeName"), node,
@@ -122,11 +135,16 @@ static void validate_update(struct write *w)
     static const char *const mutable[] = {"time", "dueTime", "verifyPart"};
     struct json *now = json_clone(w->a, json_get(w->object, "spec"));
     struct json *was = json_clone(w->a, json_get(w->old, "spec"));
-    for (size_t i = 0; i < sizeof mutable / sizeof mutable[0]; i++) {
+    const bool is_leader = cstr_eq(w->r->user.name, CONTROLLER_USER);
+    for (size_t i = 0; is_leader && i < sizeof mutable / sizeof mutable[0]; i++) {
         json_remove(now, mutable[i]);
         json_remove(was, mutable[i]);
     }
     field_check_immutable(&w->errors, FIELD(NULL, "spec"), now, was);
+    /* Or a node could get the credentials again, at any time. */
+    if (cstr_eq(w->subresource, "status") && volume_job_has_phase(w->old, "Succeeded") &&
+        !volume_job_has_phase(w->object, "Succeeded"))
+        field_forbidden(&w->errors, FIELD(NULL, "status"), "the job has succeeded");
 }
 
 const struct kind kind_volume_job = {

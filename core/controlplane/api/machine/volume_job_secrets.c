@@ -117,7 +117,11 @@ const struct json *volume_job_put_selection(struct volume_job_lookup *l, const s
     json_set_str(l->a, l->job, "claim", name);
     json_set_str(l->a, l->job, "part", json_path_str(spec, "path"));
     json_set_str(l->a, l->job, "snapshot", json_path_str(spec, "snapshot"));
-    json_set(l->a, l->job, "clusters", clusters_of(l, backup, of_file));
+    struct json *clusters = json_set(l->a, l->job, "clusters", clusters_of(l, backup, of_file));
+    if (!time.n &&
+        json_path(backup, "status.volumes.time")) /* a wrong clock has dated later runs */
+        json_set_str(l->a, json_first(clusters), "time",
+                     json_path_str(backup, "status.volumes.time"));
     json_set_str(l->a, l->job, "time", time);
     json_set_bool(l->a, l->job, "allowLate", json_path_bool(spec, "allowLate", false));
     json_set_bool(l->a, l->job, "ofFile", of_file.n > 0);
@@ -159,7 +163,8 @@ static const struct json *candidates_of(struct volume_job_lookup *l, const struc
     for (const struct json *n = json_first(json_get(entry, "formerNodes")); n; n = n->next)
         add_node(&c, json_str(n), false);
     add_node(&c, l->node, false);
-    if (json_path_bool(backup, "status.volumes.truncated", false))
+    if (json_path_bool(entry, "truncated", false) ||
+        (!json_get(entry, "time") && json_path_bool(backup, "status.volumes.truncated", false)))
         volume_job_each_stored(l, STR(SECRETS_KEY), add_node_of_secret, &c);
     return c.nodes;
 }

@@ -326,20 +326,6 @@ int64_t volume_copy_pause_ms(const struct volume_copy *c)
     return c->pause_ms;
 }
 
-bool volume_copy_share_pod(const struct node *n, const char *volume, const char *other)
-{
-    CLEANUP_ARENA struct arena a;
-    arena_init(&a, LIMIT_REQUEST_ARENA);
-    const struct volume_use one = volume_use_of(n, &a, find_volume(n, &a, volume));
-    const struct volume_use two = volume_use_of(n, &a, find_volume(n, &a, other));
-    struct map_iter it;
-    void *pod;
-    for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &pod);)
-        if (volume_is_used_by(&one, pod) && volume_is_used_by(&two, pod))
-            return true;
-    return false;
-}
-
 /* ---- for the node ---- */
 
 bool volume_copies_need(const struct node *n, const char *volume)

@@ -57,9 +57,6 @@ const char *volume_copy_path(const struct volume_copy *c, size_t index);
 bool volume_copy_is_live(const struct volume_copy *c, size_t index);
 int64_t volume_copy_pause_ms(const struct volume_copy *c); /* 0: no pod was frozen */
 
-/* Whether a pod uses both PersistentVolumes, so that they belong in one request. */
-bool volume_copy_share_pod(const struct node *n, const char *volume, const char *other);
-
 /* ---- for the rest of the node ---- */
 
 int volume_copies_new(struct node *n, struct volume_copies **ret_copies) MUST_CHECK;

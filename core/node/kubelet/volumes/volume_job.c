@@ -9,6 +9,7 @@
 #include "node/kubelet/volumes/disks.h"
 #include "node/kubelet/volumes/replaced.h"
 #include "node/kubelet/volumes/volume_space.h"
+#include "node/kubelet/volumes/volume_users.h"
 
 static const char *const lane_names[VOLUME_LANES] = {
     [VOLUME_LANE_READ] = "read", [VOLUME_LANE_WRITE] = "write"};
@@ -264,43 +265,17 @@ static void run(struct volume_job *j)
         types[volume_job_type(j->members[0])](j);
 }
 
-struct partners {
-    struct volume_job *j;
-    const char *text; /* their names, each behind a comma */
-};
-
-static bool is_named(const char *list, const char *volume)
-{
-    struct str rest = str_of(list);
-    for (struct str name; rest.n && str_split(&rest, ',', &name);)
-        if (str_is(name, volume))
-            return true;
-    return false;
-}
-
-static bool add_if_partner(void *ctx, struct object *o)
-{
-    struct partners *p = ctx;
-    struct volume_job *j = p->j;
-    if (cstr_eq(o->name, j->volumes[0]) || is_named(p->text, o->name) ||
-        !volume_copy_share_pod(j->node, j->volumes[j->at], o->name))
-        return true;
-    p->text = arena_printf(&j->arena, "%s,%s", p->text, o->name);
-    j->volumes[j->count] = arena_strdup(&j->arena, o->name);
-    return !j->arena.failed && ++j->count < VOLUME_COPY_MAX_VOLUMES;
-}
-
-/* The volumes that share a pod with the job's, directly or through others, with commas between. */
+/* The names of the volumes that are to be copied with the job's, with commas between. */
 static const char *partners_of(struct volume_job *j)
 {
-    struct partners p = {j, ""};
+    const char *text = "";
     if (volume_job_type(j->members[0]) != VOLUME_JOB_BACKUP)
-        return "";
-    for (; j->at < j->count && j->count < VOLUME_COPY_MAX_VOLUMES && !j->arena.failed; j->at++)
-        cache_each(disks_volumes(j->node->disks), add_if_partner, &p);
-    j->at = 0;
-    j->count = 1;
-    return p.text && p.text[0] ? p.text + 1 : "";
+        return text;
+    const struct json *names =
+        volume_partners(j->node, &j->arena, volume_job_volume(j), VOLUME_COPY_MAX_VOLUMES - 1);
+    for (const struct json *name = json_first(names); name && text; name = name->next)
+        text = arena_printf(&j->arena, "%s%s%s", text, text[0] ? "," : "", json_cstr(name));
+    return text ? text : "";
 }
 
 static bool take_members(struct volume_job *j)

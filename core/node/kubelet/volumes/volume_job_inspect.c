@@ -65,7 +65,12 @@ static void repository_listed(void *ctx, const struct operation_result *r)
 {
     struct volume_job *j = ctx;
     if (r->rc < 0) {
-        volume_job_fail(j, r->rc, r->message);
+        err_set(&j->failure, -r->rc, "%s", r->message);
+        if (json_count(json_get(j->arguments, "repositories")) > 1)
+            (void)!err_wrap(&j->failure, r->rc,
+                            "the repository of node " STR_FMT ", which --source-node can leave out",
+                            STR_ARG(repository_at(j)));
+        volume_job_fail(j, r->rc, j->failure.text);
         return;
     }
     for (const struct json *p = json_first(json_get(r->body, "points")); p; p = p->next)

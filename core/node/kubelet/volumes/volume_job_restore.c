@@ -1,4 +1,5 @@
 /* The restore of a volume, or of a part of it, and its undo. See volume_jobs.h. */
+#include "kube/volume/restore_point.h"
 #include "kube/volume/storage.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/pod.h"
@@ -69,6 +70,11 @@ static void replaced(void *ctx, int rc, const char *message)
     }
     disks_made(j->node->disks, j->volumes[0]);
     add_warning(j, message);
+    if (j->point && !json_path(j->members[0], "spec.point")) {
+        json_set(&j->arena, j->results[0], "point", json_clone(&j->arena, j->point));
+        json_set_cstr(&j->arena, j->results[0], "reason",
+                      restore_point_reason(j->point, j->arguments));
+    }
     if (j->point)
         json_set_str(&j->arena, j->results[0], "time", json_path_str(j->point, "readTime"));
     volume_job_end(j, "Succeeded", "");

@@ -69,6 +69,8 @@ void volume_jobs_set(struct volume_jobs *all, const char *name, struct object *o
         return;
     }
     struct object *before = order->object;
+    if (!before)
+        order->last_ms = loop_now_ms(all->node->loop);
     const bool is_new = json_path_i64(job, "metadata.generation", 0) != order->generation;
     if (is_new)
         *order = (struct volume_order){.last_ms = order->last_ms, .failed = order->failed};
@@ -119,12 +121,17 @@ void volume_jobs_note(struct volume_jobs *all, const struct json *job, const str
                                     : VOLUME_JOB_POLL_MS);
 }
 
-/* The later type is the more urgent. Then the one that has waited longest, so that a short schedule
- * starves no volume. */
+static bool is_urgent(const struct volume_order *order)
+{
+    return order->type == VOLUME_JOB_CHECK || order->type == VOLUME_JOB_VERIFY;
+}
+
+/* Otherwise the one that has waited longest, so that neither a short schedule nor a stream of List
+ * jobs starves any. */
 static bool is_before(const struct volume_order *order, const struct volume_order *other)
 {
-    if (!other || order->type != other->type)
-        return !other || order->type > other->type;
+    if (!other || is_urgent(order) != is_urgent(other))
+        return !other || is_urgent(order);
     if (order->last_ms != other->last_ms)
         return order->last_ms < other->last_ms;
     return strcmp(order->object->name, other->object->name) < 0;

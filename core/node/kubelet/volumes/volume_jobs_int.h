@@ -23,7 +23,7 @@ struct volume_order {
     bool succeeded;   /* in that generation */
     bool failed;      /* the last attempt */
     int64_t retry_ms; /* monotonic */
-    int64_t last_ms;  /* when the last attempt began */
+    int64_t last_ms;  /* when the last attempt began, or else the job came */
     struct backoff backoff;
 };
 

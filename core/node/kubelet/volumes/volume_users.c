@@ -3,6 +3,7 @@
 
 #include "kube/volume/storage.h"
 #include "lib/base/limits.h"
+#include "node/kubelet/context.h"
 #include "node/kubelet/pod.h"
 #include "node/kubelet/volumes/disks.h"
 #include "node/kubelet/volumes/volumes.h"
@@ -40,4 +41,87 @@ bool volume_is_used_by(const struct volume_use *use, const struct pod *p)
 {
     return (p->state < POD_ENDED || pod_any_running(p)) &&
            (mounts(p, use->path) || names_claim(p, use->namespace, use->claim));
+}
+
+/* ---- volumes that share pods ---- */
+
+struct partners {
+    struct arena *a;
+    struct str namespace, claim; /* of the first volume */
+    struct json *claims;         /* as keys */
+    struct json *volumes;
+    size_t max;
+};
+
+/* The names of the pod's claims as keys, if it has several. */
+static struct json *claims_of(const struct pod *p, struct arena *a)
+{
+    CLEANUP_ARENA struct arena scratch;
+    arena_init(&scratch, LIMIT_REQUEST_ARENA);
+    const struct json *pod = pod_tree(p, &scratch);
+    struct json *claims = json_new(a, JSON_OBJECT);
+    for (const struct json *v = json_first(json_path(pod, "spec.volumes")); v; v = v->next) {
+        const struct str name = storage_claim_name(&scratch, pod, v);
+        if (name.n)
+            json_set_key(a, claims, arena_str(a, name), json_new(a, JSON_NULL));
+    }
+    a->failed |= scratch.failed;
+    return json_count(claims) > 1 ? claims : NULL;
+}
+
+/* Adds all claims of each pod that has one of them. False: there was nothing to add. */
+static bool add_claims_of_pods(struct partners *s, const struct json *pods)
+{
+    const uint32_t before = json_count(s->claims);
+    for (const struct json *pod = json_first(pods); pod; pod = pod->next) {
+        const struct json *shared = json_first(pod);
+        while (shared && !json_get_str(s->claims, shared->key))
+            shared = shared->next;
+        for (const struct json *c = shared ? json_first(pod) : NULL; c; c = c->next)
+            if (!json_get_str(s->claims, c->key))
+                json_set_key(s->a, s->claims, c->key, json_new(s->a, JSON_NULL));
+    }
+    return json_count(s->claims) > before && json_count(s->claims) <= s->max;
+}
+
+static bool add_if_claimed(void *ctx, struct object *o)
+{
+    struct partners *s = ctx;
+    CLEANUP_ARENA struct arena scratch;
+    arena_init(&scratch, LIMIT_REQUEST_ARENA);
+    const struct json *claim = json_path(object_json(o, &scratch), "spec.claimRef");
+    const struct str name = json_path_str(claim, "name");
+    if (str_eq(json_path_str(claim, "namespace"), s->namespace) && !str_eq(name, s->claim) &&
+        json_get_str(s->claims, name))
+        json_append(s->a, s->volumes, json_new_cstr(s->a, o->name));
+    s->a->failed |= scratch.failed;
+    return json_count(s->volumes) < s->max;
+}
+
+struct json *volume_partners(const struct node *n, struct arena *a, const struct json *volume,
+                             size_t max)
+{
+    struct partners s = {.a = a,
+                         .namespace = json_path_str(volume, "spec.claimRef.namespace"),
+                         .claim = json_path_str(volume, "spec.claimRef.name"),
+                         .claims = json_new(a, JSON_OBJECT),
+                         .volumes = json_new(a, JSON_ARRAY),
+                         .max = max};
+    struct json *pods = json_new(a, JSON_ARRAY);
+    struct map_iter it;
+    void *value;
+    for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);) {
+        const struct pod *p = value;
+        const bool counts =
+            (p->state < POD_ENDED || pod_any_running(p)) && str_is(s.namespace, p->namespace);
+        struct json *claims = counts ? claims_of(p, a) : NULL;
+        if (claims)
+            json_append(a, pods, claims);
+    }
+    json_set_key(a, s.claims, s.claim, json_new(a, JSON_NULL));
+    while (add_claims_of_pods(&s, pods))
+        continue;
+    if (json_count(s.claims) > 1)
+        cache_each(disks_volumes(n->disks), add_if_claimed, &s);
+    return s.volumes;
 }

@@ -13,5 +13,9 @@ struct volume_use {
 struct volume_use volume_use_of(const struct node *n, struct arena *a, const struct json *volume);
 /* The pod has not terminated, and has mounted the path through a claim, or will mount the claim. */
 bool volume_is_used_by(const struct volume_use *use, const struct pod *p);
+/* An array of the names of at most `max` other PersistentVolumes of this node that share a pod with
+ * that one, directly or through each other. A failure shows in the arena. */
+struct json *volume_partners(const struct node *n, struct arena *a, const struct json *volume,
+                             size_t max);
 
 #endif
