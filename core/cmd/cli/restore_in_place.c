@@ -42,6 +42,10 @@ static int send_step(struct in_place *x, const char *step, struct json **ret_rep
         buf_append_str(&path, STR("onlyMember=true&"));
     buf_printf(&path, "step=%s&revision=%lld&cluster=", step, (long long)x->info.revision);
     url_encode(&path, str_of(x->info.cluster));
+    char run[BACKUP_RUN_TEXT];
+    backup_info_format_run(&x->info, run);
+    if (x->rescue && x->info.time_s)
+        url_query_append(&path, "run", str_of(run));
     const bool loads = cstr_eq(step, "load");
     if (loads)
         url_query_append(&path, "from", str_of(x->backup.from));

@@ -1,7 +1,7 @@
 /*
  * A restore in place that arrives at the rescue port, on its way to `control`: secret files in the
- * store's directory. "restore-order" is a JSON object {name, cluster, revision, batches, phase,
- * onlyMember, onlyCorrupt, incomplete, message, volumes}; "restore-order.N" are the batches
+ * store's directory. "restore-order" is a JSON object {name, cluster, run, revision, batches,
+ * phase, onlyMember, onlyCorrupt, incomplete, message, volumes}; "restore-order.N" are the batches
  * (controlplane/store/backup/in_place.h).
  *
  *   Staging -> Committed -> Restored or Failed

@@ -183,7 +183,8 @@ static int apply(struct restoring *r, const struct in_place_ops *ops, struct err
 
 static int stage(struct restoring *r, struct in_place_ops *ops, struct err *err)
 {
-    in_place_begin(&r->arena, json_path_str(r->order, "name"), ops);
+    in_place_begin(r->store, &r->arena, json_path_str(r->order, "name"),
+                   json_path_str(r->order, "run"), ops);
     int rc = r->arena.failed ? err_set(err, E_NOMEM, "out of memory") : apply(r, ops, err);
     for (int64_t i = 0; rc == 0 && i < json_path_i64(r->order, "batches", 0); i++) {
         CLEANUP_ARENA struct arena a;

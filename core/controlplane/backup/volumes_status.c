@@ -9,7 +9,6 @@
 #include "controlplane/backup/default_backup.h"
 #include "controlplane/backup/volumes_int.h"
 #include "controlplane/store/backup/backup.h"
-#include "controlplane/store/backup/in_place.h"
 #include "lib/base/limits.h"
 #include "lib/loop/loop.h"
 #include "lib/port/zone_dir.h"
@@ -159,10 +158,10 @@ static void put_predecessors(struct pass *p, struct json *status)
     struct arena *a = p->x->a;
     struct json *list = json_new(a, JSON_ARRAY);
     if (p->view->is_inherited)
-        json_append(
-            a, list,
-            volume_backup_predecessor(a, p->view->backup, stored_text(p, STR(IN_PLACE_DONE_KEY)),
-                                      stored_text(p, STR(BACKUP_RESTORED_RUN_KEY)), &zone_dir));
+        json_append(a, list,
+                    volume_backup_predecessor(a, p->view->backup,
+                                              stored_text(p, STR(BACKUP_RESTORED_RUN_KEY)),
+                                              &zone_dir));
     for (const struct json *e = json_first(json_get(p->view->status, "predecessors"));
          e && json_count(list) < MAX_PREDECESSORS; e = e->next)
         json_append(a, list, json_clone(a, e));

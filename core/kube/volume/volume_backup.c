@@ -51,13 +51,12 @@ static int64_t unstarted_run_ms(struct arena *a, const struct json *backup, int6
     return due_us / 1000 > started_ms && due_us / 1000 <= file_ms ? due_us / 1000 : 0;
 }
 
-struct json *volume_backup_predecessor(struct arena *a, const struct json *backup,
-                                       struct str file_time, struct str run,
+struct json *volume_backup_predecessor(struct arena *a, const struct json *backup, struct str run,
                                        const struct zone_files *zones)
 {
     struct json *predecessor = json_new(a, JSON_OBJECT);
-    const int64_t file_ms = time_text_ms(file_time, 0);
-    struct str run_time = STR("");
+    struct str file_time = STR(""), run_time = STR("");
+    const int64_t file_ms = str_split(&run, ' ', &file_time) ? time_text_ms(file_time, 0) : 0;
     json_set_str(a, predecessor, "cluster", json_path_str(backup, "status.volumes.cluster"));
     if (file_ms)
         json_set_str(a, predecessor, "time", file_time);

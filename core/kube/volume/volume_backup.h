@@ -35,10 +35,9 @@ bool volume_backup_selects(struct arena *a, const struct json *backup, const str
 /* The claim's element of status.volumes.claims, or NULL. That list may be shortened. */
 const struct json *volume_backup_entry(const struct json *backup, struct str ns, struct str name);
 
-/* The element of status.volumes.predecessors that a Backup of a restored file gets. file_time: when
- * the file was written. run: the value of BACKUP_RESTORED_RUN_KEY. Either may be empty. */
-struct json *volume_backup_predecessor(struct arena *a, const struct json *backup,
-                                       struct str file_time, struct str run,
+/* The element of status.volumes.predecessors that a Backup of a restored file gets. run: the value
+ * of BACKUP_RESTORED_RUN_KEY, or empty. */
+struct json *volume_backup_predecessor(struct arena *a, const struct json *backup, struct str run,
                                        const struct zone_files *zones);
 /* Of two Backups of a restored cluster that select a volume: whether the first is the one to
  * restore it from. */

@@ -109,7 +109,7 @@ static void pass_on(void *ctx, const struct operation_result *result)
 
 void rescue_restore(struct rescue_request *q)
 {
-    static const char *const names[] = {"name",     "step",       "cluster",
+    static const char *const names[] = {"name",     "step",       "cluster", "run",
                                         "revision", "onlyMember", "from"};
     struct json *arguments = rescue_arguments(q);
     const struct str body = buf_str(&q->body);

@@ -94,7 +94,7 @@ static void begin(struct api_request *r)
     struct restore *x = r->state;
     struct err err = {0};
     const int rc = in_place_check(r->api->store, &r->work, url_param(&r->url, "cluster"), &err);
-    in_place_begin(&r->work, r->url.name, &x->ops);
+    in_place_begin(r->api->store, &r->work, r->url.name, STR(""), &x->ops);
     if (rc < 0)
         fail_code(r, rc, err.text);
     else

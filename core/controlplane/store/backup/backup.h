@@ -44,7 +44,7 @@ enum {
 
 /* The keys that are left out. This one tells a cluster from those restored from its backups. */
 #define BACKUP_CLUSTER_ID_KEY "!backup-cluster-id"
-/* In a cluster that was restored by 0.5.0 or later: "TIME NAME" of the file's run, or "- ". */
+/* In a cluster that 0.5.0 or later has restored into an empty store: backup_info_format_run. */
 #define BACKUP_RESTORED_RUN_KEY "!backup-restored-run"
 
 /* The run that a file belongs to, by which the backups of its volumes are found. */
@@ -53,10 +53,6 @@ struct backup_origin {
     char backup[BACKUP_TEXT];     /* "": no Backup wrote it, or it is unknown */
     int64_t time_s;               /* of the run; 0 without a Backup */
 };
-
-enum { BACKUP_RUN_TEXT = 2 * BACKUP_TEXT };
-/* As the value of BACKUP_RESTORED_RUN_KEY. */
-void backup_origin_format(const struct backup_origin *o, char ret_text[BACKUP_RUN_TEXT]);
 
 /* ---- sealing ---- */
 
@@ -127,6 +123,10 @@ struct backup_info {
     char cluster[BACKUP_TEXT], program[BACKUP_TEXT];
     struct backup_origin origin;
 };
+
+enum { BACKUP_RUN_TEXT = 2 * BACKUP_TEXT };
+/* The file's time and, if it names them, its run's time and its Backup, with spaces between. */
+void backup_info_format_run(const struct backup_info *info, char ret_text[BACKUP_RUN_TEXT]);
 
 /* Who reads. Called as the parts come, before the whole is known to be good: what was made of them
  * is worth nothing unless backup_read returns 0. Each returns 0 or an error that ends the reading.

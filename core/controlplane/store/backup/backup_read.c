@@ -95,11 +95,15 @@ static bool take_text(struct str *rest, char text[BACKUP_TEXT])
     return true;
 }
 
-void backup_origin_format(const struct backup_origin *o, char ret_text[BACKUP_RUN_TEXT])
+void backup_info_format_run(const struct backup_info *info, char ret_text[BACKUP_RUN_TEXT])
 {
-    char time[TIME_TEXT];
-    time_format(o->time_s * 1000000, time);
-    STR_MUST_FORMAT(ret_text, BACKUP_RUN_TEXT, "%s %s", o->backup[0] ? time : "-", o->backup);
+    char file[TIME_TEXT], run[TIME_TEXT];
+    time_format(info->time_s * 1000000, file);
+    time_format(info->origin.time_s * 1000000, run);
+    if (info->origin.backup[0])
+        STR_MUST_FORMAT(ret_text, BACKUP_RUN_TEXT, "%s %s %s", file, run, info->origin.backup);
+    else
+        STR_MUST_FORMAT(ret_text, BACKUP_RUN_TEXT, "%s", file);
 }
 
 /* Releases before 0.5.0 wrote none. */

@@ -1,6 +1,7 @@
 /* See in_place.h. */
 #include "controlplane/store/backup/in_place.h"
 
+#include "controlplane/store/backup/backup.h"
 #include "controlplane/store/backup/in_place_objects.h"
 #include "controlplane/store/disk/format.h"
 #include "controlplane/store/format.h"
@@ -165,12 +166,15 @@ struct str in_place_attempt(struct arena *a, struct str name)
     return prefixed(a, "2/", name);
 }
 
-void in_place_begin(struct arena *a, struct str name, struct in_place_ops *ret_ops)
+void in_place_begin(struct store *s, struct arena *a, struct str name, struct str run,
+                    struct in_place_ops *ret_ops)
 {
     ret_ops->at[0] = in_place_discard();
     ret_ops->count = 1;
     put(ret_ops, STR(IN_PLACE_ATTEMPT_KEY), in_place_attempt(a, name));
     put(ret_ops, STR(REPLACE_STAGED IN_PLACE_DONE_KEY), name);
+    if (run.n && run.n < BACKUP_RUN_TEXT && !store_get(s, STR(KUBE_SYSTEM)))
+        put(ret_ops, STR(REPLACE_STAGED BACKUP_RESTORED_RUN_KEY), run);
 }
 
 /* NULL: the value is not restored. */

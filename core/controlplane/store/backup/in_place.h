@@ -51,8 +51,10 @@ struct store_op in_place_discard(void); /* of all that is staged */
 /* Release 0.3.0 stages values differently and uses the bare name, so neither release continues a
  * restore that the other began. */
 struct str in_place_attempt(struct arena *a, struct str name);
-/* Discards what an earlier attempt has staged. Check the arena. */
-void in_place_begin(struct arena *a, struct str name, struct in_place_ops *ret_ops);
+/* Discards what an earlier attempt has staged. run: of backup_info_format_run, or empty. Check the
+ * arena. */
+void in_place_begin(struct store *s, struct arena *a, struct str name, struct str run,
+                    struct in_place_ops *ret_ops);
 /* Takes the first value off a batch. False: it is incomplete. */
 bool in_place_take_record(struct str *rest, struct str *ret_key, struct str *ret_value);
 /* -E_BAD_REQUEST: it is no batch; -E_QUOTA; -E_UNSUPPORTED: of a newer release. */

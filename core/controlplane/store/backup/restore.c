@@ -59,7 +59,7 @@ static int note(struct store *s, struct str key, const char *text, struct err *e
 static int note_restore(struct store *s, const struct backup_info *info, struct err *err)
 {
     char time[TIME_TEXT], run[BACKUP_RUN_TEXT];
-    backup_origin_format(&info->origin, run);
+    backup_info_format_run(info, run);
     time_format(info->time_s * 1000000, time);
     const int rc = note(s, STR(IN_PLACE_DONE_KEY), time, err);
     return rc < 0 ? rc : note(s, STR(BACKUP_RESTORED_RUN_KEY), run, err);

@@ -74,6 +74,9 @@ static int load(struct operation_call *call, struct rescue_store *s, struct json
         return rc == -E_UNAUTHORIZED ? -E_FORBIDDEN : rc == -E_CORRUPT ? -E_INVALID : rc;
     json_set_bool(a, order, "incomplete", false);
     json_set_cstr(a, order, "cluster", info.cluster);
+    char run[BACKUP_RUN_TEXT];
+    backup_info_format_run(&info, run);
+    json_set_cstr(a, order, "run", run);
     time_format(info.time_s * 1000000, time);
     json_set_cstr(a, call->result, "file", s->source.name);
     json_set_cstr(a, call->result, "time", time);
@@ -88,6 +91,7 @@ static int begin(struct operation_call *call, int dir_fd, struct json *former, s
     struct json *order = json_new(a, JSON_OBJECT);
     json_set_str(a, order, "name", json_path_str(call->arguments, "name"));
     json_set_str(a, order, "cluster", json_path_str(call->arguments, "cluster"));
+    json_set_str(a, order, "run", json_path_str(call->arguments, "run"));
     json_set_bool(a, order, "onlyMember",
                   str_is(json_path_str(call->arguments, "onlyMember"), "true"));
     json_set_bool(a, order, "incomplete", true);

@@ -4,7 +4,7 @@
 
 #include "machine/init/operations/operations.h"
 
-/* {name, step, cluster, revision}: the steps begin, values (the input is a batch), commit and
+/* {name, step, cluster, run, revision}: the steps begin, values (the input is a batch), commit and
  * status, as in the API. It runs with the rights of `control`. After a commit, TAG_STEP_FIRST asks
  * the supervisor to restart that.
  *

@@ -45,8 +45,7 @@ void backup_volumes_add_volume(struct backup_volumes *b, const struct json *volu
 
 void backup_volumes_begin(struct backup_volumes *b, const struct backup_info *info)
 {
-    time_format(info->time_s * 1000000, b->time);
-    backup_origin_format(&info->origin, b->run);
+    backup_info_format_run(info, b->run);
 }
 
 static const struct json *summarize(const struct backup_volumes *b, const struct json *backup)
@@ -59,8 +58,7 @@ static const struct json *summarize(const struct backup_volumes *b, const struct
         json_set_path(a, summary, paths[i], json_new_str(a, json_path_str(backup, paths[i])));
     json_append(a,
                 json_set_path(a, summary, "status.volumes.predecessors", json_new(a, JSON_ARRAY)),
-                volume_backup_predecessor(a, backup, str_of(b->time), str_of(b->run),
-                                          &(struct zone_files){0}));
+                volume_backup_predecessor(a, backup, str_of(b->run), &(struct zone_files){0}));
     return summary;
 }
 

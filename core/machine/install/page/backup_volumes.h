@@ -5,7 +5,6 @@
 #include "controlplane/store/backup/backup.h"
 #include "lib/base/map.h"
 #include "lib/codec/json.h"
-#include "lib/codec/time.h"
 
 enum { BACKUP_VOLUMES_MAX = 1000 };
 
@@ -17,7 +16,6 @@ struct backup_volumes {
     struct json *volumes;
     size_t omitted; /* beyond BACKUP_VOLUMES_MAX */
     struct map by_claim;
-    char time[TIME_TEXT];      /* of the file */
     char run[BACKUP_RUN_TEXT]; /* as BACKUP_RESTORED_RUN_KEY has it */
 };
 

@@ -26,7 +26,8 @@ void backup_source_init(struct backup_bytes *b, struct str bytes)
 void backup_write_all(struct sim_node *n, const struct backup_seal *seal, struct buf *out)
 {
     struct backup_options o = {
-        .time_s = 1700000000, .cluster = STR("some-cluster"), .program = STR("keelson test"), .seal = seal};
+        .time_s = 1700000000, .cluster = STR("some-cluster"), .program = STR("keelson test"), .seal = seal,
+        .origin = {"an-id", "daily", 1699999990}};
     struct backup_writer w;
     int rc;
     assert_int_equal(store_snapshot_take(n->store, &o.snapshot), 0);

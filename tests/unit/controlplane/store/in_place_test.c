@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "controlplane/store/backup/backup.h"
 #include "controlplane/store/backup/in_place.h"
 #include "in_place_cases.h"
 #include "lib/base/mem.h"
@@ -102,7 +103,7 @@ static int stage(struct fixture *f, const char *key, const char *value)
 
 static int begin(struct fixture *f)
 {
-    in_place_begin(&f->arena, STR("attempt"), &f->ops);
+    in_place_begin(f->node.store, &f->arena, STR("attempt"), STR("run"), &f->ops);
     const int rc = give(f);
     return rc < 0 ? rc : stage(f, KUBE_SYSTEM, NAMESPACE);
 }
@@ -179,6 +180,7 @@ static void an_empty_store_takes_keys_but_no_requests(void **state)
                                        "!console/session", "then")),
                      0);
     assert_true(lacks(&f, "!ca/set") && lacks(&f, "!console/session"));
+    assert_true(has(&f, BACKUP_RESTORED_RUN_KEY, "run"));
     assert_true(has(&f, "!signing-keys", "then") && lacks(&f, MACHINE "upgrades/u") &&
                 lacks(&f, MACHINE "nodemachines/n"));
     finish(&f);
@@ -238,7 +240,7 @@ static void a_commit_needs_a_staged_backup(void **state)
     (void)state;
     start(&f, 1);
     put_all(&f, PAIRS("/a/b/c", "now"));
-    in_place_begin(&f.arena, STR("attempt"), &f.ops);
+    in_place_begin(f.node.store, &f.arena, STR("attempt"), STR(""), &f.ops);
     assert_int_equal(give(&f), 0);
     assert_int_equal(commit(&f), -E_BAD_REQUEST);
     assert_true(has(&f, "/a/b/c", "now"));

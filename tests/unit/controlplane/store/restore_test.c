@@ -79,7 +79,9 @@ static void check_state(struct fixture *f)
     backup_store_lines(f->new.store, &f->found);
     const struct store_value *note = store_get(f->new.store, STR(IN_PLACE_DONE_KEY));
     assert_true(note && note->mod_revision == store_revision(f->new.store));
-    assert_string_equal(strchr(buf_cstr(&f->found), '\n') + 1, buf_cstr(&f->wanted));
+    assert_true(str_is(store_value_bytes(store_get(f->new.store, STR(BACKUP_RESTORED_RUN_KEY))),
+                       "2023-11-14T22:13:20Z 2023-11-14T22:13:10Z daily"));
+    assert_string_equal(strchr(strchr(buf_cstr(&f->found), '\n') + 1, '\n') + 1, buf_cstr(&f->wanted));
     assert_int_equal(store_revision(f->new.store), f->revision + RESTORE_SKIP + 10 * RESTORE_SKIP_PER_SECOND);
 }
 

@@ -69,6 +69,8 @@ static void a_point_is_chosen_by_cluster_backup_and_run(void **state)
     }
 }
 
+#define FILE_TIME "2030-06-05T03:00:02Z"
+
 static const struct json *restored(const char *name, const char *spec, const char *last_run,
                                    const char *run)
 {
@@ -77,8 +79,8 @@ static const struct json *restored(const char *name, const char *spec, const cha
         "{metadata: {name: %s, creationTimestamp: '2030-06-01T12:00:00Z'}, spec: {%s}, status: "
         "{volumes: {cluster: a, time: '%s'}}}",
         name, spec, last_run));
-    struct json *predecessor = volume_backup_predecessor(
-        &arena, backup, STR("2030-06-05T03:00:02Z"), str_of(run), &(struct zone_files){0});
+    struct json *predecessor =
+        volume_backup_predecessor(&arena, backup, str_of(run), &(struct zone_files){0});
     json_append(&arena, json_array_at(&arena, json_path(backup, "status.volumes"), "predecessors"),
                 predecessor);
     return backup;
@@ -86,7 +88,8 @@ static const struct json *restored(const char *name, const char *spec, const cha
 
 static void the_backup_that_wrote_the_file_is_preferred(void **state)
 {
-    static const char *const runs[] = {"2030-06-05T03:00:00Z daily", "- " /* of release 0.4.0 */};
+    static const char *const runs[] = {FILE_TIME " 2030-06-05T03:00:00Z daily",
+                                       FILE_TIME /* of release 0.4.0 */};
     (void)state;
     for (size_t i = 0; i < 2; i++) {
         const struct json *daily = restored("daily", "schedule: '0 3 * * *', volumes: {disk: d}",
@@ -97,12 +100,11 @@ static void the_backup_that_wrote_the_file_is_preferred(void **state)
         assert_true(volume_backup_is_preferred(daily, hourly));
         assert_false(volume_backup_is_preferred(hourly, daily));
         assert_string_equal(json_path_cstr(file, "dueTime"), "2030-06-05T03:00:00Z");
-        assert_string_equal(json_path_cstr(file, "time"),
-                            i ? "2030-06-05T03:00:02Z" : "2030-06-05T03:00:00Z");
+        assert_string_equal(json_path_cstr(file, "time"), i ? FILE_TIME : "2030-06-05T03:00:00Z");
     }
     assert_true(volume_backup_is_preferred(
-        restored("bucket", "volumes: {}", "2030-06-01T12:00:00Z", "- "),
-        restored("a-disk", "volumes: {disk: d}", "2030-06-01T12:00:00Z", "- ")));
+        restored("bucket", "volumes: {}", "2030-06-01T12:00:00Z", FILE_TIME),
+        restored("a-disk", "volumes: {disk: d}", "2030-06-01T12:00:00Z", FILE_TIME)));
 }
 
 int main(void)
