@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # binary: shipped
-"""Volume backups and restores when a disk fills up or is not mounted, and a restore that is canceled."""
+"""Volume backups and restores when a disk fills up or is not mounted, when a bucket is full, and when they are canceled."""
 
 import json
 import os
@@ -12,7 +12,10 @@ from pathlib import Path
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[2] / "lib")]
 import hosts  # noqa: E402
+import incidents  # noqa: E402
 import pods  # noqa: E402
+import s3  # noqa: E402
+import s3_directory  # noqa: E402
 from pods import same, thing  # noqa: E402
 from volume_backups import BACKUPS, NAMESPACE, NEVER, VERSION, in_shop, shop_of  # noqa: E402
 from waiting import until  # noqa: E402
@@ -32,6 +35,8 @@ def volumes_of(h: hosts.Hosts) -> Path:
 class Node(hosts.Hosts):
     """Its volumes and its backups have their own file systems."""
 
+    bucket: s3_directory.Server
+
     def mount(self) -> None:
         for path, size in (target_of(self), "55m"), (volumes_of(self), "100g"):
             path.mkdir(parents=True)
@@ -44,6 +49,10 @@ class Node(hosts.Hosts):
 
 def restore(h: hosts.Hosts) -> None:
     h.api().apply(in_shop(thing("VolumeRestore", "data", VERSION, spec={"backupName": "local"})))
+
+
+def restics(h: hosts.Hosts, command: str) -> list[int]:
+    return [pid for pid, title in h.processes("node1").items() if title.startswith(f"restic {command}")]
 
 
 def capacity(h: hosts.Hosts) -> int:
@@ -84,16 +93,16 @@ def a_restore_does_not_fill_the_disk(h: hosts.Hosts) -> None:
     same(shop.run("app", "md5sum /v/large"), newest)
 
 
-def a_canceled_restore_releases_the_pods_at_once(h: hosts.Hosts) -> None:
+def a_canceled_restore_ends_its_restic_and_releases_the_pods(h: hosts.Hosts) -> None:
     shop = shop_of(h)
     newest = shop.run("app", "md5sum /v/large")
     shop.stop("app")
     restore(h)
-    [pid] = until(lambda: [pid for pid, title in h.processes("node1").items() if title.startswith("restic restore")], pause=0.01)
+    [pid] = until(lambda: restics(h, "restore"), pause=0.01)
     os.kill(pid, signal.SIGSTOP)
     h.api().delete("volumerestore", "data", namespace=NAMESPACE)
     shop.start("app", "data")
-    os.kill(pid, signal.SIGCONT)
+    until(lambda: not restics(h, "restore"))
     until(lambda: not list(volumes_of(h).glob("*+import")))
     same(shop.run("app", "md5sum /v/large"), newest)
 
@@ -138,8 +147,49 @@ def a_target_that_is_not_mounted_gets_no_backup(h: hosts.Hosts) -> None:
     shop.reaches("local", "data", "Succeeded")
 
 
+def a_stuck_backup_does_not_hold_up_a_restore(h: Node) -> None:
+    shop, h.bucket = shop_of(h), s3_directory.Server(Path(h.dir, "bucket"), s3.OUTSIDE)
+    h.api().delete(BACKUPS, "local")
+    shop.claim("other", "30Mi")
+    shop.start("other", "other")
+    h.api().apply({**thing("Secret", "keys", stringData={"AWS_ACCESS_KEY_ID": s3.KEY_ID, "AWS_SECRET_ACCESS_KEY": s3.SECRET_KEY}),
+                   "metadata": {"name": "keys", "namespace": "kube-system"}})
+    h.api().apply(thing("Backup", "bucket", VERSION, spec={"schedule": NEVER, "plain": True, "volumes": {}, "s3": {
+        "endpoint": h.bucket.endpoint, "bucket": "backups", "secretName": "keys", "allowPlain": True}}))
+    saved = {pod: shop.run(pod, CHANGE) for pod in ("app", "other")}
+    shop.back_up("bucket", "data", "other")
+    shop.verified("bucket")
+    for pod in saved:
+        shop.run(pod, CHANGE)
+    h.bucket.fail(lambda method, key: s3_directory.SILENCE if method == "PUT" and "/data/" in key else None)
+    shop.trigger("bucket")
+    [pid] = until(lambda: restics(h, "backup"))
+    stuck = Path(f"/proc/{pid}/cmdline").read_text().rstrip("\0").rsplit("/", 1)[1]
+    for claim in sorted(("data", "other"), key=lambda name: name == stuck):  # last, the one that is being backed up
+        same(restics(h, "backup"), [pid])
+        shop.stop(pod := "app" if claim == "data" else claim)
+        shop.restore(claim, "bucket")
+        shop.start(pod, claim)
+        same(shop.run(pod, "md5sum /v/large"), saved[pod])
+        assert "does not respond" not in Path(h.log_path()).read_text(), "the restore has waited for the backup's deadline"
+
+
+def a_deleted_backup_ends_its_restic_also_after_a_restart(h: Node) -> None:
+    shop = shop_of(h)
+    for pod in "app", "other":
+        shop.run(pod, CHANGE)
+    shop.trigger("bucket")
+    [earlier] = until(lambda: restics(h, "backup"))
+    incidents.kill(h.roles("node1")["node"])
+    until(lambda: restics(h, "backup"), lambda pids: pids and earlier not in pids)
+    h.api().delete(BACKUPS, "bucket")
+    until(lambda: not restics(h, ""))
+    assert "does not respond" not in Path(h.log_path()).read_text(), "restic has run until its deadline"
+    until(lambda: os.listdir(Path(h.host("node1").data, "restic")), lambda names: names == ["lock"])
+
+
 hosts.enter_namespace()
 sys.exit(hosts.run(Node(1), [(step.__name__.replace("_", " "), step) for step in (
-    a_full_target_recovers_when_keep_is_lowered, a_restore_does_not_fill_the_disk, a_canceled_restore_releases_the_pods_at_once,
+    a_full_target_recovers_when_keep_is_lowered, a_restore_does_not_fill_the_disk, a_canceled_restore_ends_its_restic_and_releases_the_pods,
     an_incomplete_backup_is_restored_with_a_warning, a_forgotten_restore_is_a_problem, a_failed_restore_is_a_problem,
-    a_target_that_is_not_mounted_gets_no_backup)]))
+    a_target_that_is_not_mounted_gets_no_backup, a_stuck_backup_does_not_hold_up_a_restore, a_deleted_backup_ends_its_restic_also_after_a_restart)]))
