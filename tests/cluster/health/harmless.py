@@ -50,7 +50,7 @@ def exceed_quota(h: Observed) -> None:
     """Each workload reports that itself."""
     pods.apply(h, pods.thing("ResourceQuota", "none", spec={"hard": {"pods": "0", "persistentvolumeclaims": "0"}}))
     until(lambda: h.api().get("resourcequota", "none")["status"]["used"])
-    template = {"metadata": {"labels": {"app": "a"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
+    template: dict[str, Any] = {"metadata": {"labels": {"app": "a"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
     spec = {"selector": {"matchLabels": {"app": "a"}}, "template": template}
     claim = {"metadata": {"name": "data"}, "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}}}
     pods.apply(h, pods.thing("Deployment", "web", "apps/v1", spec=spec), pods.thing("DaemonSet", "agent", "apps/v1", spec=spec),

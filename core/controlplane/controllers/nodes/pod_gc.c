@@ -10,8 +10,8 @@
 #include "lib/base/limits.h"
 
 #define KEY_TERMINATED "terminated"
-#define KEY_ORPHAN     "!"       /* before "NAMESPACE/POD": its node's quarantine is over */
-#define KEY_EXCESS     "excess/" /* before "NAMESPACE/POD": it is one terminated pod too many */
+#define KEY_ORPHAN     "!"  /* before "NAMESPACE/POD": its node's quarantine is over */
+#define KEY_EXCESS     "+/" /* before "NAMESPACE/POD": it is one terminated pod too many */
 #define INDEX          "terminated"
 
 enum { QUARANTINE_MS = 40 * 1000, CHECK_MS = 20 * 1000, TERMINATED_KEPT = 12500 };
@@ -167,8 +167,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
 {
     struct pod_gc *gc = ctx;
     const bool orphan = key[0] == KEY_ORPHAN[0];
-    const bool excess =
-        str_starts(str_of(key), STR(KEY_EXCESS)) && strchr(key + strlen(KEY_EXCESS), '/');
+    const bool excess = key[0] == KEY_EXCESS[0];
     const char *ns, *name;
     if (cstr_eq(key, KEY_TERMINATED)) {
         collect_terminated(gc, p);
