@@ -96,6 +96,15 @@ bool trial_old_form_add_to_patch(struct arena *a, const struct json *machine,
     return annotate(a, machine, TRIAL_OLD_VERDICT, old, patch) || changed;
 }
 
+const char *trial_old_form_find_change(const struct json *old, const struct json *machine)
+{
+    static const char *const names[] = {TRIAL_OLD_BASELINE, TRIAL_OLD_VERDICT};
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+        if (!str_eq(annotation(old, names[i]), annotation(machine, names[i])))
+            return names[i];
+    return NULL;
+}
+
 enum trial_reason trial_old_form_reason(const struct json *status)
 {
     const struct str message = json_path_str(status, "message");

@@ -26,6 +26,8 @@ struct json *trial_old_form_read(struct arena *a, const struct json *machine);
 /* As trial_add_to_patch, for the annotations. */
 bool trial_old_form_add_to_patch(struct arena *a, const struct json *machine,
                                  const struct json *trial, struct json *patch);
+/* The name of an annotation in which the machine differs from `old` (may be NULL), or NULL. */
+const char *trial_old_form_find_change(const struct json *old, const struct json *machine);
 /* Of a status.release or status.configuration that has none. */
 enum trial_reason trial_old_form_reason(const struct json *status);
 

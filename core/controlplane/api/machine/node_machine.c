@@ -4,6 +4,8 @@
  *
  *   spec.power     only through the subresources reboot, shutdown and reset
  *   spec.MEMBER    also takes `update` on nodemachines/MEMBER, which exists only in RBAC rules
+ *
+ * The annotations of trial_old_form.h stand for spec.trial, and take its permission.
  */
 #include "controlplane/api/auth/auth.h"
 #include "controlplane/api/machine/firewall.h"
@@ -13,6 +15,7 @@
 #include "controlplane/api/status.h"
 #include "controlplane/store/format.h"
 #include "kube/machine_api/machine_power.h"
+#include "kube/machine_api/trial_old_form.h"
 #include "lib/release/format_gate.h"
 
 static bool may_change(struct write *w, const char *member, const char *name)
@@ -30,17 +33,34 @@ static bool may_change(struct write *w, const char *member, const char *name)
     return auth_allows(w->r, &ask, NULL);
 }
 
+/* The error names what has changed as `prefix` and `name`. */
+static int check_permission(struct write *w, const char *member, const char *prefix,
+                            const char *name)
+{
+    if (may_change(w, member, json_path_cstr(w->object, "metadata.name")))
+        return 0;
+    const char *why = arena_printf(
+        w->a, "user \"%s\" cannot change %s%s without permission to update nodemachines/%s",
+        w->r->user.name, prefix, name, member);
+    return why ? fail_forbidden(w->r, w->resource, w->name, why) : fail_memory(w->r);
+}
+
 static int check_change(struct write *w, const char *member)
 {
-    const char *why = "spec.power is set only by the subresources reboot, shutdown and reset";
-    if (!cstr_eq(member, "power")) {
-        if (may_change(w, member, json_path_cstr(w->object, "metadata.name")))
-            return 0;
-        why = arena_printf(
-            w->a, "user \"%s\" cannot change spec.%s without permission to update nodemachines/%s",
-            w->r->user.name, member, member);
-    }
-    return why ? fail_forbidden(w->r, w->resource, w->name, why) : fail_memory(w->r);
+    if (cstr_eq(member, "power"))
+        return fail_forbidden(
+            w->r, w->resource, w->name,
+            "spec.power is set only by the subresources reboot, shutdown and reset");
+    return check_permission(w, member, "spec.", member);
+}
+
+/* Before the format, the leader may run 0.4.0, whose controllers lack the permission. */
+static int check_trial_annotations(struct write *w)
+{
+    const char *changed = trial_old_form_find_change(w->old, w->object);
+    if (!changed || !format_allows(store_format(w->api->store), GATE_TYPED_TRIALS))
+        return 0;
+    return check_permission(w, "trial", "the annotation ", changed);
 }
 
 /* Checks each member of `spec` that `other` lacks or has with another value. */
@@ -98,6 +118,7 @@ static int commit(struct write *w)
     const struct json *spec = json_get(w->object, "spec"), *old = json_get(w->old, "spec");
     int rc = check_differences(w, spec, old);
     rc = rc ? rc : check_differences(w, old, spec);
+    rc = rc ? rc : check_trial_annotations(w);
     rc = rc ? rc : firewall_check_confirmation(w);
     return rc ? rc : machine_lock_commit_machine(w);
 }

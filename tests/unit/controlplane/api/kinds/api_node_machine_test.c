@@ -6,8 +6,10 @@
 #include "../api_fixture.h"
 #include "controlplane/store/format.h"
 #include "kube/machine_api/machine_power.h"
+#include "kube/machine_api/trial_old_form.h"
 
 #define MACHINES "/apis/machine.keelson.dev/v1alpha1/nodemachines"
+#define RBAC     "/apis/rbac.authorization.k8s.io/v1"
 
 static struct answer *put_status(struct fixture *f, const char *more)
 {
@@ -138,6 +140,87 @@ static void an_update_by_a_client_that_knows_no_trial_keeps_it(void **state)
     assert_string_equal(at(a, "spec.trial.request"), "");
 }
 
+static void allow_editor(struct fixture *f, const char *name, const char *verb,
+                         const char *resource)
+{
+    char body[512];
+    snprintf(body, sizeof body,
+             "{\"metadata\":{\"name\":\"%s\"},\"rules\":[{\"verbs\":[\"%s\"],"
+             "\"apiGroups\":[\"machine.keelson.dev\"],\"resources\":[\"%s\"]}]}",
+             name, verb, resource);
+    expect(ask(f, "POST", RBAC "/clusterroles", body), 201);
+    snprintf(body, sizeof body,
+             "{\"metadata\":{\"name\":\"%s\"},\"roleRef\":{\"kind\":\"ClusterRole\","
+             "\"name\":\"%s\"},\"subjects\":[{\"kind\":\"User\",\"name\":\"editor\"}]}",
+             name, name);
+    expect(ask(f, "POST", RBAC "/clusterrolebindings", body), 201);
+}
+
+/* value: JSON. */
+static struct answer *annotate(struct fixture *f, const char *user, const char *name,
+                               const char *value)
+{
+    char body[256];
+    snprintf(body, sizeof body, "{\"metadata\":{\"annotations\":{\"%s\":%s}}}", name, value);
+    f->impersonate = user;
+    struct answer *a =
+        ask_with(f, NULL, "PATCH", MACHINES "/n", "application/merge-patch+json", NULL, body);
+    f->impersonate = NULL;
+    return a;
+}
+
+static void expect_trial_permission_is_missing(const struct answer *a)
+{
+    expect(a, 403);
+    assert_non_null(strstr(at(a, "message"), "permission to update nodemachines/trial"));
+}
+
+static void the_annotations_of_a_trial_take_its_permission(void **state)
+{
+    static const char *const names[] = {TRIAL_OLD_BASELINE, TRIAL_OLD_VERDICT};
+    static const char *const controllers[] = {
+        "system:serviceaccount:kube-system:upgrade-controller",
+        "system:serviceaccount:kube-system:configuration-controller"};
+    struct fixture *f = *state;
+    const struct stored_format format = store_format_port(f->node.store);
+    add_machine(f);
+    allow_editor(f, "machines", "patch", "nodemachines");
+    /* A leader that runs 0.4.0 has only this permission. */
+    assert_int_equal(format.raise(format.ctx, 4), 0);
+    fixture_turn(f, 20);
+    for (size_t i = 0; i < 2; i++)
+        expect(annotate(f, "editor", names[i], "\"a\""), 200);
+    assert_int_equal(format.raise(format.ctx, 5), 0);
+    fixture_turn(f, 20);
+    for (size_t i = 0; i < 2; i++) {
+        expect_trial_permission_is_missing(annotate(f, "editor", names[i], "\"b\""));
+        expect_trial_permission_is_missing(annotate(f, "editor", names[i], "null"));
+        expect(annotate(f, "editor", names[i], "\"a\""), 200);
+        expect(annotate(f, "editor", "example.test/other", i ? "null" : "\"b\""), 200);
+        expect(annotate(f, controllers[0], names[i], "\"b\""), 200);
+        expect(annotate(f, controllers[1], names[i], "null"), 200);
+        expect_trial_permission_is_missing(annotate(f, "editor", names[i], "\"b\""));
+    }
+    allow_editor(f, "trials", "update", "nodemachines/trial");
+    expect(annotate(f, "editor", TRIAL_OLD_VERDICT, "\"b\""), 200);
+}
+
+/* It lacks the permission, and its copy of the annotations may be missing or out of date. */
+static void a_node_reports_its_status_during_a_trial_in_annotations(void **state)
+{
+    struct fixture *f = *state;
+    const struct stored_format format = store_format_port(f->node.store);
+    add_machine(f);
+    assert_int_equal(format.raise(format.ctx, 5), 0);
+    fixture_turn(f, 20);
+    expect(annotate(f, NULL, TRIAL_OLD_VERDICT, "\"a\""), 200);
+    f->impersonate = "system:node:n";
+    f->impersonate_group = "system:nodes";
+    const struct answer *a = put_status(f, "");
+    expect(a, 200);
+    assert_non_null(json_get(json_path(a->json, "metadata.annotations"), TRIAL_OLD_VERDICT));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup_boot, fixture_teardown)
 
 int main(void)
@@ -148,6 +231,8 @@ int main(void)
         TEST(a_forced_request_replaces_one_that_waits_for_pods),
         TEST(a_typed_trial_is_stored_only_once_no_member_can_roll_back),
         TEST(an_update_by_a_client_that_knows_no_trial_keeps_it),
+        TEST(the_annotations_of_a_trial_take_its_permission),
+        TEST(a_node_reports_its_status_during_a_trial_in_annotations),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
