@@ -43,10 +43,13 @@ void rescue_fail(struct rescue_request *q, int rc, const char *message)
 void rescue_reply_head(struct rescue_request *q, int status, const char *content_type,
                        const struct http_header *extra, int64_t length)
 {
+    /* The page loads its downloads in frames, so only they may be in one. */
+    const struct str policy =
+        q->download ? STR("default-src 'none'") : STR(UI_ORIGIN_POLICY "; frame-src 'self'");
     const struct http_header headers[] = {
         {STR("content-type"), str_of(content_type)},
         {STR("cache-control"), STR("no-store")},
-        {STR("content-security-policy"), STR(UI_ORIGIN_POLICY)},
+        {STR("content-security-policy"), policy},
         {STR("x-content-type-options"), STR("nosniff")},
         {STR("referrer-policy"), STR("no-referrer")},
         extra ? *extra : (struct http_header){STR(""), STR("")},

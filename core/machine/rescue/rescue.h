@@ -24,7 +24,7 @@
  *                                the body. It returns the bearer token of further requests
  *   DELETE /session
  *   POST   /kubeconfig
- *   POST   /downloads?path=, ?from=    a ticket for one GET /download?ticket=
+ *   POST   /downloads?path=, ?from=    a ticket for one GET /download?ticket=&name=
  *   GET    /downloads            their progress and outcome
  *
  * An installer in memory serves only the page, for the node on one of its disks, and adds these

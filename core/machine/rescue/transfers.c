@@ -3,8 +3,8 @@
  * the first byte, so that an early failure gets its status and message; a later one aborts the
  * response, or ends a listing with a line {error}. See requests_int.h.
  *
- * A browser streams a file to its disk only from a link, which cannot have a header. The page
- * therefore asks for a ticket, which is the link's only credential, and afterwards for the outcome.
+ * A browser streams a file to its disk only from a URL, which cannot have a header. The page
+ * therefore asks for a ticket, which is the URL's only credential, and afterwards for the outcome.
  */
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
@@ -47,11 +47,24 @@ void rescue_transfer_done(struct rescue_request *q)
 
 /* ---- responses from a pipe ---- */
 
+static struct str parameter_of(struct rescue_request *q, const char *name)
+{
+    return url_query_find(&q->arena, q->query, name);
+}
+
+/* A browser saves the response under the parameter `name` (RFC 6266). */
 static void begin_response(struct rescue_request *q)
 {
-    const struct http_header attachment = {STR("content-disposition"), STR("attachment")};
-    if (!q->responding)
-        rescue_reply_head(q, 200, q->content_type, &attachment, -1);
+    if (q->responding)
+        return;
+    const struct str name = parameter_of(q, "name");
+    CLEANUP_BUF struct buf named;
+    buf_init(&named, LIMIT_BODY_BYTES);
+    buf_puts(&named, "attachment; filename*=UTF-8''");
+    url_encode(&named, name);
+    const struct http_header attachment = {
+        STR("content-disposition"), name.n && !named.failed ? buf_str(&named) : STR("attachment")};
+    rescue_reply_head(q, 200, q->content_type, &attachment, -1);
     q->responding = true;
 }
 
@@ -151,11 +164,6 @@ static void stream(struct rescue_request *q, enum machine_operation operation,
     list_push_back(&q->server->streams, &q->link);
     rescue_operate(q, operation, arguments, fd, on_result);
     fd_close(fd);
-}
-
-static struct str parameter_of(struct rescue_request *q, const char *name)
-{
-    return url_query_find(&q->arena, q->query, name);
 }
 
 void rescue_list_volumes(struct rescue_request *q)

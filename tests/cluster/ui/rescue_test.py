@@ -28,6 +28,16 @@ from waiting import DEADLINE, retry, until  # noqa: E402
 PORT, PASSPHRASE = 10270, "the recovery passphrase of node1"
 PHOTO = b"photo" * 8000
 DISK = "keelson-00000000-0000-0000-0000-000000000001"
+# The node closes a connection after an error, and Chromium keeps at most six. So each download needs a new one.
+CLOSE_IDLE_CONNECTIONS = """const send = fetch;
+    window.fetch = async (path, options) => {
+        const response = await send(path, options);
+        if (options.method === "POST" && path.startsWith("/downloads?")) {
+            await response.clone().text();
+            for (let i = 0; i < 6; i++) await (await send("/none")).text();
+        }
+        return response;
+    }"""
 
 
 class Node(hosts.Hosts):
@@ -84,12 +94,13 @@ class Node(hosts.Hosts):
         self.page.click("Continue")
         self.page.shows("Rescue node1", at="h1")
 
-    def download(self, name: str) -> Path:
+    def download(self, name: str, saved_as: str = "") -> Path:
         self.page.until("const b = [...document.querySelectorAll('button')].find(b => b.ariaLabel === arguments[0]); b?.click(); return b",
                         f"Download {name}")
+        saved_as = saved_as or name
         until(lambda: (os.listdir(self.downloads), self.page.run("return document.body.innerText")),
-              lambda seen: name in seen[0], what=f"the download of {name}")
-        return self.downloads / name
+              lambda seen: saved_as in seen[0], what=f"the download of {name}")
+        return self.downloads / saved_as
 
 
 def a_node_has_a_volume_and_a_backup(n: Node) -> None:
@@ -101,6 +112,7 @@ def a_node_has_a_volume_and_a_backup(n: Node) -> None:
     n.volume = n.api().get("persistentvolume", n.api().get("persistentvolumeclaim", "album")["spec"]["volumeName"])["spec"]["local"]["path"]
     Path(n.volume, "2026").mkdir()
     Path(n.volume, "2026/<b>beach & sea.jpg").write_bytes(PHOTO * 500)
+    Path(n.volume, '2026/ü "2"; 100%.jpg').write_bytes(PHOTO)
     n.api().delete("pod", "writer")
     pods.apply(n, thing("Backup", "local", "machine.keelson.dev/v1alpha1", spec={"encryptAtRest": True}))
     until(lambda: n.api().get("backups.machine.keelson.dev", "local").get("status", {}).get("phase") == "Ready")
@@ -186,6 +198,7 @@ def a_locked_node_gives_its_files_and_backups(n: Node) -> None:
     n.open_page(PASSPHRASE)
     n.page.shows("The disk is locked")
     n.page.row("old", "photos", "read-only")
+    n.page.run(CLOSE_IDLE_CONNECTIONS)
     with tarfile.open(n.download("old.tar")) as archive:
         same([file.read() for name in ("./good.jpg", "./bad.jpg") if (file := archive.extractfile(name))],
              [PHOTO, PHOTO[:8192] + bytes(4096) + PHOTO[12288:]])
@@ -200,6 +213,7 @@ def a_locked_node_gives_its_files_and_backups(n: Node) -> None:
     n.page.click("2026/")
     n.page.row("<b>beach & sea.jpg", "19")
     n.page.picture("rescue-folder")
+    same(n.download('ü "2"; 100%.jpg', 'ü _2_; 100%.jpg').read_bytes(), PHOTO)
     n.page.click("Download admin.kubeconfig")
     until((n.downloads / "admin.kubeconfig").exists, what="the kubeconfig")
 

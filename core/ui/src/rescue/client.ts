@@ -122,13 +122,17 @@ export async function list<T>(path: string, query?: Query): Promise<Listing<T>> 
 /** Changes when a download has been started. */
 export const downloadCount = new Store(0);
 
-/** The browser writes it to the disk as it arrives. */
+/**
+ * The browser writes it to the disk as it arrives. It loads in a frame, because Chromium silently drops a
+ * link's download if that needs a new connection and the user had to accept the certificate. The frame
+ * stays, since the response may take long to begin.
+ */
 export async function startDownload(
   name: string,
   source: { path: string } | { from: string },
 ): Promise<void> {
-  const href = withQuery("/download", { ticket: await loadText("POST", "/downloads", source) });
-  Object.assign(document.createElement("a"), { href, download: name }).click();
+  const src = withQuery("/download", { ticket: await loadText("POST", "/downloads", source), name });
+  document.body.append(Object.assign(document.createElement("iframe"), { src, hidden: true }));
   downloadCount.set(downloadCount.value + 1);
 }
 
