@@ -319,12 +319,22 @@ def objects_come_back_from_both_backups(c: Node) -> None:
         has_the_marks(c)
 
 
+def default_permissions(c: Control) -> set[tuple[str, ...]]:
+    roles = c.api.list("clusterroles", labelSelector="kubernetes.io/bootstrapping=rbac-defaults")
+    return {(role["metadata"]["name"], verb, resource) for role in roles for rule in role.get("rules") or []
+            for verb in rule["verbs"] for resource in rule.get("resources", [])}
+
+
 def both_backups_are_restored_in_place(c: Node) -> None:
+    """Their roles lack what later releases have added."""
+    permissions = default_permissions(c)
+    expect(("system:controller:upgrade-controller", "update", "nodemachines/trial") in permissions, "the roles are those of the release")
     for name, mark in zip(("plain.backup", "sealed.backup"), MARKS):
         c.api.delete("secret", mark)
         subprocess.run([c.binary, "restore", os.path.join(c.data, name), "--in-place", "--yes", *c.options[:2],
                         "--kubeconfig", c.data + "/admin.kubeconfig"], check=True, stdout=subprocess.DEVNULL)
         retry(lambda: has_the_marks(c))
+        until(lambda: permissions - default_permissions(c), lambda missing: not missing, what="this release's roles")
 
 
 def a_tpm_protects_the_data_once_the_format_has_risen(c: HostNode) -> None:
