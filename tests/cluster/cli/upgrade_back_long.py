@@ -98,7 +98,7 @@ def go_back(h: hosts.Hosts) -> None:
     wait_voters(h)
     renewed = h.api().get("lease", WORKER, namespace="kube-node-lease")["spec"]["renewTime"]
     until(lambda: h.api().get("lease", WORKER, namespace="kube-node-lease")["spec"]["renewTime"] > renewed)
-    same([m["status"]["version"][:4] for m in h.api().list("nodemachines")], ["0.3.", "0.3."])
+    same([m["status"]["version"][:4] for m in h.api().list("nodemachines")], ["0.4.", "0.4."])
     keelson(h, "health", "--wait")
     same({m["metadata"]["name"] for m in h.api().list("configmaps")} & {"before", "after"}, {"before"})
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # binary: shipped
-"""A cluster of 0.3.0 is upgraded node by node, with the built-in store and with an external etcd. Its Ingress works at
-each stage, and the new stored format is used only where all nodes can read it. Needs root."""
+"""A cluster is upgraded node by node: one of 0.1.0 with the built-in store, and one of the last release with an external
+etcd. Its Ingress works at each stage, and a new stored format is used only where all nodes can read it. Needs root."""
 
 import base64
 import http.client
@@ -13,11 +13,16 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import etcd  # noqa: E402
 import hosts  # noqa: E402
 from pods import boot, pod, same, thing, wait_ready  # noqa: E402
-from released_build import release_build  # noqa: E402
+from released_build import LAST_RELEASE, RELEASE, release_build  # noqa: E402
 from waiting import retry, until  # noqa: E402
 
-OLD, NEW = str(release_build("0.3.0") / "keelson"), os.environ["KEELSON"]
 STORE = sys.argv[1] if sys.argv[1:] else sys.exit(max(subprocess.call([__file__, store]) != 0 for store in ("built-in", "etcd")))
+FROM = RELEASE if STORE == "built-in" else LAST_RELEASE
+OLD, NEW = str(release_build(FROM) / "keelson"), os.environ["KEELSON"]
+# What is in use at the start, once the control plane is upgraded, and in the end. With etcd, the format waits for workers.
+ALL = {"proxy CA", "packed routes", "typed trials"}
+STAGES: list[set[str]] = {"built-in": [set(), ALL - {"packed routes"}, ALL],
+                          "etcd": [ALL - {"typed trials"}, ALL - {"typed trials"}, ALL]}[STORE]
 
 
 def fetch(address: str) -> bytes:
@@ -35,15 +40,22 @@ def has_proxy_ca(h: hosts.Hosts) -> bool:
     return bool(data["requestheader-client-ca-file"] != data["client-ca-file"])
 
 
-def check(h: hosts.Hosts, proxy_ca: bool, packed: bool) -> None:
-    until(lambda: (has_proxy_ca(h), has_packed_routes(h)), lambda found: found == (proxy_ca, packed), 180)
+def accepts_typed_trials(h: hosts.Hosts) -> bool:
+    patch = '{"spec": {"trial": {"subject": "release", "request": "typed"}}}'
+    return h.k("patch", "nodemachine/node1", "--type=merge", "--dry-run=server", "-p", patch, "-o=jsonpath={.spec.trial.request}",
+               check=False) == "typed"
+
+
+def check(h: hosts.Hosts, wanted: set[str]) -> None:
+    probes = {"proxy CA": has_proxy_ca, "packed routes": has_packed_routes, "typed trials": accepts_typed_trials}
+    until(lambda: {name for name, probe in probes.items() if probe(h)}, lambda found: found == wanted, 180)
     for host in h.hosts.values():
         retry(lambda: same(fetch(host.address), b"hello\n"))
 
 
 def switch(h: hosts.Hosts, name: str, binary: str) -> None:
     def version() -> object:
-        return h.api().get("nodemachine", name)["status"]["version"]
+        return h.api().get("node", name)["status"]["nodeInfo"]["osImage"]
     before = version()
     h.stop(name)
     h.install(binary)
@@ -52,29 +64,30 @@ def switch(h: hosts.Hosts, name: str, binary: str) -> None:
 
 
 def start(h: hosts.Hosts) -> None:
-    """0.3.0 serves a large Ingress"""
+    """the old release serves a large Ingress"""
     h.install(OLD)
     boot(h)
     web = pod("web", "echo hello >/tmp/7; exec httpd -f -h /tmp", nodeName="node2")
     web["metadata"]["labels"] = {"app": "web"}
     paths = [{"path": f"/{n}", "pathType": "Exact", "backend": {"service": {"name": "web", "port": {"number": 80}}}} for n in range(50)]
-    ingress = thing("Ingress", "web", "networking.k8s.io/v1", spec={"rules": [{"host": "web.test", "http": {"paths": paths}}]})
+    ingress = thing("Ingress", "web", "networking.k8s.io/v1",
+                    spec={"ingressClassName": "keelson", "rules": [{"host": "web.test", "http": {"paths": paths}}]})
     ingress["metadata"]["annotations"] = {"nginx.ingress.kubernetes.io/whitelist-source-range": ",".join(f"10.{n}.0.0/16" for n in range(200))}
     h.api().apply(web, thing("Service", "web", spec={"selector": {"app": "web"}, "ports": [{"port": 80}]}), ingress)
     wait_ready(h, "web")
-    check(h, proxy_ca=False, packed=False)
+    check(h, STAGES[0])
 
 
 def control_plane(h: hosts.Hosts) -> None:
     """the control plane is upgraded"""
     switch(h, "node1", NEW)
-    check(h, proxy_ca=STORE == "built-in", packed=False)
+    check(h, STAGES[1])
 
 
 def worker(h: hosts.Hosts) -> None:
     """the worker is upgraded"""
     switch(h, "node2", NEW)
-    check(h, proxy_ca=True, packed=True)
+    check(h, STAGES[2])
 
 
 class EtcdHosts(hosts.Hosts):

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # timeout: 3600
-"""Pods run while a Linux host is upgraded from release 0.2.0, rolled back and upgraded again. Their names in /run/netns and
+"""Pods run while a Linux host is upgraded from release 0.1.0, rolled back and upgraded again. Their names in /run/netns and
 the node's endpoint of kube-dns follow."""
 import os
 import pathlib
@@ -55,18 +55,15 @@ def upgrade(h: hosts.Hosts) -> None:
     boot(h)
     apply(h, pod("first"))
     works(h, "first")
-    switch(h, "node1", "old", "new")
-    wait_endpoints(h, node1=True, node2=False)
     switch(h, "node2", "old", "new")
-    wait_endpoints(h, node1=True, node2=True)
     apply(h, pod("second"))
     works(h, "first", "second")
     same(names(h, "new"), sorted(name_of(h, name) for name in ("first", "second")))
 
 
 def rollback(h: hosts.Hosts) -> None:
+    """Before the control plane is upgraded, because the stored format then rises."""
     switch(h, "node2", "new", "old")
-    wait_endpoints(h, node1=True, node2=False)
     works(h, "first", "second")
     h.api().delete("pod", "second")
     apply(h, pod("third"))
@@ -74,14 +71,21 @@ def rollback(h: hosts.Hosts) -> None:
     same(h.inside("node2", "ip", "-o", "link", "show", "master", "keelson0").stdout.count("\n"), 2)
 
 
+def upgrade_control_plane(h: hosts.Hosts) -> None:
+    switch(h, "node1", "old", "new")
+    wait_endpoints(h, node1=True, node2=False)
+    works(h, "first", "third")
+
+
 def upgrade_again(h: hosts.Hosts) -> None:
     switch(h, "node2", "old", "new")
+    wait_endpoints(h, node1=True, node2=True)
     works(h, "first", "third")
     same(names(h, "new"), sorted(name_of(h, name) for name in ("first", "third")))
 
 
 def main() -> int:
-    released = release_build("0.2.0")
+    released = release_build()
     hosts.enter_namespace()
     h = hosts.Hosts(2, control=1)
     for name, binary in ("old", f"{released}/keelson"), ("new", KEELSON):
@@ -91,9 +95,10 @@ def main() -> int:
         os.chmod(f"{h.dir}/{name}", 0o755)
     h.install(f"{h.dir}/launcher")
     return int(hosts.run(h, [
-        ("running pods get their names at an upgrade, and the node becomes an endpoint", upgrade),
-        ("after a rollback they run on and can be deleted, and the endpoint is not ready", rollback),
-        ("the next upgrade removes the names that were left", upgrade_again),
+        ("running pods get their names at an upgrade", upgrade),
+        ("after a rollback they run on and can be deleted", rollback),
+        ("a node on the old release is not a ready endpoint", upgrade_control_plane),
+        ("the next upgrade removes the names that were left, and the endpoint is ready", upgrade_again),
     ]))
 
 

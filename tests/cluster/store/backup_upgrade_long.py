@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # binary: shipped
-"""Backups through an upgrade from 0.3.0, whose members each wrote a file of their own. Needs root."""
+"""Backups through a migration from 0.1.0, whose members each wrote a file of their own. Needs root."""
 
 import hashlib
 import os
@@ -15,6 +15,7 @@ from released_build import release_build  # noqa: E402
 from waiting import retry, until  # noqa: E402
 
 MACHINE = "machine.keelson.dev/v1alpha1"
+OLD = release_build() / "keelson"
 
 
 def file_of(h: hosts.Hosts, name: str) -> Object:
@@ -42,8 +43,8 @@ def upgrade(h: hosts.Hosts, node: str) -> None:
 
 
 def start(h: hosts.Hosts) -> None:
-    """a member on 0.3.0 that was off writes a later state"""
-    h.install(release_build("0.3.0") / "keelson")
+    """a member on 0.1.0 that was off writes a later state"""
+    h.install(OLD)
     h.up()
     until(lambda: [m["status"]["role"] for m in h.api().list("members")].count("Voter") == 2)
     h.stop("node3")
