@@ -23,7 +23,8 @@ def build_environment() -> dict[str, str]:
 
 
 def release_build(release: str = RELEASE) -> Path:
-    incidents.allow_released_snapshot_exits()
+    if release in ("0.1.0", "0.2.0", "0.3.0"):
+        incidents.allow_released_snapshot_exits()
     commit, variable = RELEASES[release]
     if variable in os.environ:
         return Path(os.environ[variable])
