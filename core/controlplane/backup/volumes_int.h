@@ -74,7 +74,7 @@ void volume_set_message(struct arena *a, struct json *to, struct str message);
 
 /* ---- volumes_old_nodes.c: kube/volume/volume_job_old_form.h ---- */
 
-enum { VOLUME_RELEASE_POLL_MS = 60 * 1000 }; /* Nodes are not watched */
+enum { VOLUME_RELEASE_POLL_MS = 60 * 1000 }; /* NodeMachines are not watched */
 
 bool volume_pass_is_old_node(struct volume_pass *x, struct str node);
 /* Brings the volume's annotation to that request. An empty one also removes the result. */

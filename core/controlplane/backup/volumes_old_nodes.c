@@ -7,8 +7,9 @@ bool volume_pass_is_old_node(struct volume_pass *x, struct str node)
 {
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    const struct store_value *v =
-        store_get(x->v->store, arena_join(&a, (struct str[]){STR("/core/nodes/"), node}, 2));
+    const struct store_value *v = store_get(
+        x->v->store,
+        arena_join(&a, (struct str[]){STR("/machine.keelson.dev/nodemachines/"), node}, 2));
     struct json *object = NULL;
     if (v && json_parse(&a, store_value_bytes(v), &json_options_trusted, &object, NULL) < 0)
         x->a->failed = true;

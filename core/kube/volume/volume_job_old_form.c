@@ -3,15 +3,11 @@
 
 #include "lib/release/version.h"
 
-#define RUNTIME_PREFIX "keelson://"
-
-bool volume_job_old_form_is_needed(const struct json *node)
+bool volume_job_old_form_is_needed(const struct json *machine)
 {
     static const struct release_version first = {.minor = 5, .prerelease = "0"};
-    const char *runtime = json_path_cstr(node, "status.nodeInfo.containerRuntimeVersion");
     struct release_version version;
-    return str_starts(str_of(runtime), STR(RUNTIME_PREFIX)) &&
-           release_version_parse(str_of(runtime + strlen(RUNTIME_PREFIX)), &version, NULL) == 0 &&
+    return release_version_parse(json_path_str(machine, "status.version"), &version, NULL) == 0 &&
            release_version_compare(&version, &first) < 0;
 }
 

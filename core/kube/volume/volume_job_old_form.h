@@ -24,8 +24,8 @@
 #define VOLUME_JOB_OLD_RESTORE "Restore"
 #define VOLUME_JOB_OLD_CHECK   "Check"
 
-/* Whether that Node runs a release that knows only this form. False for NULL. */
-bool volume_job_old_form_is_needed(const struct json *node);
+/* Whether that NodeMachine runs a release that knows only this form. False for NULL. */
+bool volume_job_old_form_is_needed(const struct json *machine);
 
 /* The request of that name on a volume; "" if it has none. */
 struct str volume_job_old_request(const struct json *volume, const char *name);

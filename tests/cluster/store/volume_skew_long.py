@@ -10,9 +10,9 @@ sys.path[:0] = [str(Path(__file__).resolve().parents[2] / "lib")]
 import hosts  # noqa: E402
 import pods  # noqa: E402
 from pods import same, thing  # noqa: E402
-from released_build import last_release_build  # noqa: E402
+from released_build import LAST_RELEASE, last_release_build  # noqa: E402
 from volume_backups import NAMESPACE, NEVER, VERSION, Shop  # noqa: E402
-from waiting import until  # noqa: E402
+from waiting import retry, until  # noqa: E402
 
 OLD, NEW = str(last_release_build().absolute() / "keelson"), hosts.KEELSON
 WORKERS = ("node3", "node4")  # each has a pod and a claim of its name, and node3's pod also `log`
@@ -39,7 +39,7 @@ def start_pod(h: hosts.Hosts, node: str) -> None:
 
 def back_up(h: hosts.Hosts, text: str) -> None:
     for node in WORKERS:
-        shop_of(h).run(node, f"echo {text} >/v/state")
+        retry(lambda: shop_of(h).run(node, f"echo {text} >/v/state"))  # noqa: B023
     runs[text] = shop_of(h).back_up("daily", *WORKERS, "log")
     until(lambda: str([volume["metadata"]["annotations"] for volume in h.api().list("pv")]), lambda text: ".backup." not in text)
 
@@ -106,8 +106,7 @@ def an_old_worker_has_jobs_too(h: hosts.Hosts) -> None:
 
 def a_worker_that_goes_back_restores_what_this_release_wrote(h: hosts.Hosts) -> None:
     switch(h, ["node3"], OLD)
-    until(lambda: h.api().get("node", "node3")["status"]["nodeInfo"]["containerRuntimeVersion"],
-          lambda version: version == h.api().get("node", "node4")["status"]["nodeInfo"]["containerRuntimeVersion"])
+    until(lambda: h.api().get("nodemachine", "node3")["status"]["version"], lambda version: version.startswith(LAST_RELEASE))
     restore(h, "node3", "jobs")
     back_up(h, "back")
 

@@ -125,7 +125,7 @@ static void validate(struct write *w)
     if (type == VOLUME_JOB_LIST || type == VOLUME_JOB_RESTORE)
         volume_restore_validate_spec(w, FIELD(f, "restore"), json_get(spec, "restore"));
     if (type == VOLUME_JOB_LIST &&
-        volume_job_old_form_is_needed(load(w, "", "nodes", STR(""), node)))
+        volume_job_old_form_is_needed(load(w, MACHINE_GROUP, "nodemachines", STR(""), node)))
         field_invalid_str(&w->errors, FIELD(f, "nodeName"), node,
                           "that node cannot list backups until it is upgraded");
 }
