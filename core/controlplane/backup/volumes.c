@@ -214,7 +214,7 @@ static void expire_list(struct volume_pass *x, const char *name)
     const int64_t age_ms = plan_now_s(x->plan) * 1000 -
                            time_text_ms(json_path_str(job, "metadata.creationTimestamp"), 0);
     const int64_t left_ms = (answered ? LIST_KEPT_MS : UNANSWERED_LIST_KEPT_MS) - age_ms;
-    if (job && (left_ms <= 0 || !str_eq(json_path_str(job, "spec.cluster"), x->cluster)))
+    if (job && (left_ms <= 0 || !volume_job_is_of_cluster(job, x->cluster)))
         volume_pass_delete_job(x, job);
     else if (job)
         plan_requeue(x->plan, left_ms);

@@ -66,6 +66,12 @@ struct json *volume_job_new(struct arena *a, enum volume_job_type type, const ch
     return job;
 }
 
+bool volume_job_is_of_cluster(const struct json *job, struct str cluster)
+{
+    const struct str own = json_path_str(job, "spec.cluster");
+    return own.n ? str_eq(own, cluster) : volume_job_type(job) == VOLUME_JOB_LIST;
+}
+
 bool volume_job_has_phase(const struct json *job, const char *phase)
 {
     return volume_backup_has_phase(json_get(job, "status"), phase) &&

@@ -52,6 +52,8 @@ struct str volume_job_claim(struct arena *a, const struct json *job);
 /* A job without its node. */
 struct json *volume_job_new(struct arena *a, enum volume_job_type type, const char *name);
 
+/* A user may create a List job before the cluster has an ID. */
+bool volume_job_is_of_cluster(const struct json *job, struct str cluster);
 /* Whether the node has reported that phase for the present spec. */
 bool volume_job_has_phase(const struct json *job, const char *phase);
 
