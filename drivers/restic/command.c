@@ -205,14 +205,15 @@ bool restic_command_says(const struct restic_command *r, const char *words)
     return str_find(r->errors, str_of(words)) >= 0 || strstr(r->complaint, words);
 }
 
-/* restic 0.14 does not say that a request has recovered. */
+/* restic 0.14 does not say that a request has recovered, so its last words must have the cause. */
 static bool has_failed_to_write(const struct restic_command *r, int code)
 {
-    enum { COMPARED_BYTES = 40 };
-    const char *separator = strstr(r->complaint, ": ");
-    if (!separator || !str_starts(str_of(r->complaint), STR("Save(")))
+    enum { COMPARED_BYTES = 20 };
+    const char *cause = r->complaint;
+    if (!str_starts(str_of(cause), STR("Save(")))
         return false;
-    const char *cause = separator + strlen(": ");
+    for (const char *next; (next = strstr(cause, ": ")) && next[strlen(": ")];)
+        cause = next + strlen(": ");
     return code == E_TIMEOUT ||
            str_find(r->errors, str_make(cause, strnlen(cause, COMPARED_BYTES))) >= 0;
 }
