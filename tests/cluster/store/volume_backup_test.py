@@ -27,10 +27,10 @@ def invalid_objects_are_rejected(h: hosts.Hosts) -> None:
     specs = [{"volumes": {}}, {"volumes": {}, "s3": bucket}, {"volumes": {"path": "relative"}}, {"volumes": {"path": "/a", "disk": "b"}},
              {"volumes": {"disk": "b", "memoryMiB": 1}}, {"volumes": {"disk": "b", "secretName": "s"}},
              {"volumes": {"disk": "b", "verifyPercent": 101}}]
+    restores: list[pods.Object] = [{"path": "/a"}, {"path": "a/../.."}, {"path": "a/"}, {"snapshot": "abc"}, {"undo": True}, {"source": {"cluster": "a"}},
+                                   {"allowOtherBackups": True}]
     objects = [*(thing("Backup", "bad", VERSION, spec=spec) for spec in specs),
-               *(thing("VolumeRestore", "bad", VERSION, spec={"backupName": "b", "path": path}) for path in ("/a", "a/../..", "a/")),
-               *(thing("VolumeRestore", "bad", VERSION, spec={"backupName": "b", **spec})
-                 for spec in ({"snapshot": "abc"}, {"undo": True}, {"source": {"cluster": "a"}}, {"allowOtherBackups": True}))]
+               *(thing("VolumeRestore", "bad", VERSION, spec={"backupName": "b", **spec}) for spec in restores)]
     said = kubectl(h, "create", "--validate=false", "-f", "-", check=False, input="\n".join(map(json.dumps, objects)))
     same(re.findall(r"is invalid: spec\.([\w.]+):", said),
          ["volumes", "volumes", "volumes.path", "volumes.path", "volumes.memoryMiB", "volumes.secretName", "volumes.verifyPercent", "path", "path", "path",

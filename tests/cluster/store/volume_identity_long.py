@@ -17,7 +17,7 @@ from waiting import retry, until  # noqa: E402
 
 def add_backup(h: hosts.Hosts, name: str, target: str, schedule: str | None = NEVER, **volumes: object) -> None:
     os.makedirs(f"{h.dir}/{target}", exist_ok=True)
-    spec = {"volumes": {"path": f"{h.dir}/{target}", **volumes}, **({"schedule": schedule} if schedule else {})}
+    spec: pods.Object = {"volumes": {"path": f"{h.dir}/{target}", **volumes}, **({"schedule": schedule} if schedule else {})}
     h.api().apply(thing("Backup", name, VERSION, spec=spec))
 
 

@@ -46,8 +46,7 @@ void volume_job_each_stored(struct volume_job_lookup *l, struct str prefix,
 bool volume_job_is_due(const struct volume_job_lookup *l, const struct json *job)
 {
     return str_eq(json_path_str(job, "spec.nodeName"), l->node) &&
-           volume_job_is_of_cluster(job, l->cluster) &&
-           !volume_job_has_phase(job, "Succeeded");
+           volume_job_is_of_cluster(job, l->cluster) && !volume_job_has_phase(job, "Succeeded");
 }
 
 const struct json *volume_job_active_restore(struct volume_job_lookup *l, struct str volume_name)
