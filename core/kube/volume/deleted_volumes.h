@@ -7,8 +7,8 @@
  *   {PATH: {"namespace", "claim", "storageClassName", "accessModes", "capacity", "deleted",
  *           "encrypted", "hasMetadata"}}
  *
- * PATH is the volume's spec.local.path. All members may be missing. When a PersistentVolume with
- * that name and path exists again, the node gives it the data.
+ * PATH is where the volume lay (volume_path.h). All members may be missing. When a PersistentVolume
+ * with that name and path exists again, the node gives it the data.
  */
 #ifndef STORAGE_DELETED_VOLUMES_H
 #define STORAGE_DELETED_VOLUMES_H
