@@ -157,7 +157,7 @@ def flip_a_bit(path: Path) -> None:
     path.write_bytes(data)
 
 
-def is_found(m: Machine, remedy: str = "The next backup stores its data again", **part: int) -> None:
+def is_found(m: Machine, remedy: str = "The next backup stores its data again", **part: Any) -> None:
     result = m.step("verify", **part)
     assert result["damaged"] and remedy in result["warning"], result
 
