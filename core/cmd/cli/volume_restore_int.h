@@ -36,7 +36,8 @@ struct target {
     enum target_state state;
     const char *why; /* of UNKNOWN, FAILED and NO_BACKUP */
     struct point_query query;
-    bool told; /* how to cancel it */
+    struct str newest_run; /* of the points of the claims that may share a pod with it */
+    bool told;             /* how to cancel it */
     struct target *next;
 };
 

@@ -13,6 +13,7 @@ enum { PASSES_MAX = 6 };
 
 struct group {
     const struct target *first, *failed;
+    struct str newest_run;
     bool differs; /* in the times at which its points were read */
     bool changed; /* since the pass before */
 };
@@ -96,6 +97,8 @@ static int join_group(struct arena *a, struct map *groups, struct member *m, uns
         g->first = t;
     if (t->query.state == POINT_QUERY_FAILED)
         g->failed = t;
+    if (str_cmp(json_path_str(point_of(t), "time"), g->newest_run) > 0)
+        g->newest_run = json_path_str(point_of(t), "time");
     g->differs |= !str_eq(json_path_str(point_of(t), "readTime"),
                           json_path_str(point_of(g->first), "readTime"));
     g->changed |= pass == 1 || !str_eq(json_path_str(point_of(t), "snapshot"),
@@ -109,6 +112,8 @@ static void settle_member(struct session *s, const struct restore *r, const stru
 {
     struct target *t = m->target;
     const struct group *g = m->group;
+    if (g)
+        t->newest_run = g->newest_run;
     if (is_elsewhere(t))
         settle(t, r->all ? TARGET_NO_BACKUP : TARGET_FAILED,
                "the claim's volume is not a local one");

@@ -36,12 +36,19 @@ static void show_restore(const struct restore *r, const struct target *t, FILE *
     if (origin == POINT_OF_OTHER_CLUSTER)
         terminal_line(to, "  Warning: it was made by another cluster, with the ID %s.",
                       json_path_cstr(point, "cluster"));
+    if (str_cmp(json_path_str(point, "time"), t->newest_run) < 0)
+        terminal_line(
+            to, "  Warning: a claim that may share a pod with it has the later run " STR_FMT ".",
+            STR_ARG(t->newest_run));
     if (!t->has_volume)
         return;
     if (!r->source && json_path_str(point, "volumeName").n &&
         !json_equal(json_get(point, "volumeName"), json_path(t->query.job, "spec.volumeName")))
         terminal_line(to, "  It is of an earlier volume of this claim, %s.",
                       json_path_cstr(point, "volumeName"));
+    if (json_get(status, "replaced"))
+        terminal_line(to, "  Afterwards, the restore of %s can no longer be undone.",
+                      json_path_cstr(status, "replaced.time"));
     if (json_path_bool(status, "undoable", false))
         terminal_line(to, "  This can be undone for a day.");
     else

@@ -205,7 +205,7 @@ def what_was_shown_is_restored_although_a_backup_follows(h: Cluster) -> None:
 def a_path_of_a_snapshot_is_restored_and_undone(h: Cluster) -> None:
     oldest, kubeconfig = h.points("data")[-1]["SNAPSHOT"], shutil.copy(h.relay.kubeconfig, f"{h.dir}/the owner's")
     said = h.relay.run("volume", "restore", "data", "-n", NAMESPACE, "--from", "daily", "--snapshot", oldest, "--path", "a", "--yes", "--kubeconfig", kubeconfig)
-    has(said, f"snapshot {oldest} replaces a.", "This replaces a of shop/data.", "--kubeconfig '")
+    has(said, f"snapshot {oldest} replaces a.", "can no longer be undone", "This replaces a of shop/data.", "--kubeconfig '")
     same(h.read("data"), "1 2")
     has(run_undo(h, said), "replaces a.")
     same(h.read("data"), "2 2")
@@ -299,7 +299,7 @@ def a_resumed_all_keeps_its_points_and_what_can_be_undone(h: Cluster) -> None:
     h.intercept({f"POST {RESTORES}*": lambda r: failure(500, "lost") if r.json["metadata"]["name"] == "log" else h.forward(r)})
     has(h.volume("restore --all --from daily --yes", 1), "lost")
     shop.restore_reaches("cache", "Succeeded")
-    h.back_up("10", "log")
+    run = h.back_up("10", "log")
     h.intercept({})
     with h.spawn("restore --all --from daily --yes") as process:
         try:
@@ -311,6 +311,7 @@ def a_resumed_all_keeps_its_points_and_what_can_be_undone(h: Cluster) -> None:
     same(([r.json["metadata"]["name"] for r in h.sent("POST", RESTORES)], h.read("data", "log", "cache")), (["log"], "7 7 7 7 7 7"))
     run_undo(h, said)
     same(h.read("data", "log", "cache"), "9 9 10 10 9 9")
+    same(h.volume("restore --all --from daily --dry-run").count(f"may share a pod with it has the later run {run}"), 1)
 
 
 def change_lists(h: Cluster, change: Callable[[Object, Object], None], **routes: Any) -> None:
@@ -363,12 +364,12 @@ def a_deleted_claim_of_a_node_that_is_down_comes_back_elsewhere(h: Cluster) -> N
     same((h.read("media"), "To undo" in said), ("5 5", False))
 
 
-def run(cluster: Cluster, *steps: Callable[[Cluster], None]) -> int:
+def run_steps(cluster: Cluster, *steps: Callable[[Cluster], None]) -> int:
     return int(hosts.run(cluster, [(step.__name__.replace("_", " "), step) for step in steps]))
 
 
 hosts.enter_namespace()
-sys.exit(run(Cluster(1), the_last_release_restores_as_before) | run(
+sys.exit(run_steps(Cluster(1), the_last_release_restores_as_before) | run_steps(
     Cluster(2, control=1), points_are_listed_for_one_backup_or_all, bad_flags_and_refusals_change_nothing,
     what_was_shown_is_restored_although_a_backup_follows, a_path_of_a_snapshot_is_restored_and_undone, only_the_same_command_resumes_a_restore,
     a_user_without_the_right_to_list_restores_as_before, all_takes_the_selected_claims_and_is_undone,

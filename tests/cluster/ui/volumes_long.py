@@ -286,6 +286,20 @@ def log_in_as_reader(h: hosts.Hosts, page: Page) -> None:
     page.shows("reader", at=".user")
 
 
+def who_may_not_list_points_chooses_a_time(h: hosts.Hosts, shop: Shop, page: Page) -> None:
+    log_in_as_reader(h, page)
+    page.go(CLAIM + "data")
+    page.click("Restore")
+    page.shows("The points cannot be listed", "forbidden", at="dialog .notice")
+    page.choose("As of", world["times"][0].replace("T", " ").replace("Z", " UTC"))
+    page.fill("Type the claim's name to confirm", "data")
+    page.click("Restore")
+    page.shows("volumerestores", "forbidden", at="dialog [role=alert]")
+    page.confirm("Cancel")
+    page.click("Log out")
+    log_in(h, page)
+
+
 def a_namespace_is_restored_with_its_data_and_the_rights_of_the_user(h: hosts.Hosts, shop: Shop, page: Page) -> None:
     h.api().delete("namespace", NAMESPACE)
     until(lambda: h.api().list("pv"), lambda volumes: not volumes)
@@ -347,4 +361,5 @@ sys.exit(hosts.run(Node(1, config=f"backup: {{passphrase: {PASSPHRASE}}}\n"), [(
     volumes_without_a_backup_are_shown, the_form_selects_claims_credentials_and_live_copies, failures_are_shown_and_reach_the_webhook,
     new_credentials_replace_the_old_and_restic_takes_the_password, a_folder_and_a_volume_are_restored,
     a_restore_is_undone_and_one_of_an_older_backup_is_acknowledged, the_backup_shows_its_verification_and_its_jobs,
-    a_deleted_volume_comes_back_from_its_node_or_from_a_backup, a_namespace_is_restored_with_its_data_and_the_rights_of_the_user))]))
+    a_deleted_volume_comes_back_from_its_node_or_from_a_backup, who_may_not_list_points_chooses_a_time,
+    a_namespace_is_restored_with_its_data_and_the_rights_of_the_user))]))

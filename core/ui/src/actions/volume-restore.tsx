@@ -173,12 +173,13 @@ function Replacement({
   point?: RestorePoint;
 }): VNode {
   const bound = Boolean(claim?.spec.volumeName);
-  const undoable = job?.status?.undoable;
+  const { undoable, replaced } = job?.status ?? {};
   return (
     <>
       <p>
         {point ? `The backup of ${formatTime(point.time)}` : "This"} replaces{" "}
         {part || "all files of the volume"}. {bound && undoable && "That can be undone for a day. "}
+        {replaced && `The restore of ${formatTime(replaced.time)} can then no longer be undone. `}
         {bound && !job && "Do not count on an undo. "}
         {bound
           ? "It begins once you have deleted the pods that use the volume. Their replacements wait for it."

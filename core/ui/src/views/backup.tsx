@@ -104,8 +104,7 @@ function BackupVolumes({ backup }: { backup: Backup }): VNode {
       )}
       {listed < selected && (
         <Notice>
-          Only {listed} of its {selected} claims are listed. Each of the others has a volume job, and is
-          restored from its own page.
+          Only {listed} of its {selected} claims are listed. Restore the others from their own pages.
         </Notice>
       )}
       <Table<Entry>
