@@ -130,7 +130,7 @@ def what_is_kept_is_shown_but_is_no_deleted_volume(h: Host) -> None:
     assert "name-of-fig" in h.shop.keelson("files", "list", "node1", f"{path}/a")
     assert "replaced" not in str(h.api().get("node", "node1")["metadata"]["annotations"])
     assert "no node keeps" in h.shop.keelson("volume", "undelete", "kept", "--to", "other", "--namespace", NAMESPACE, status=1)
-    h.shop.keelson("files", "remove", "node1", f"{h.path('secret')}+replaced-1+deleted", "--recursive")
+    h.shop.keelson("files", "remove", "node1", f"{h.path('secret')}+replaced-1+deleted", "--recursive", "--yes")
     same(beside(h.path("secret")), ["", "+replaced-2+deleted", "+replaced-3+deleted"])
 
 
