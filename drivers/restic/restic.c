@@ -62,9 +62,11 @@ static bool note_skipped(void *ctx, struct str line)
 }
 
 /* restic skips a snapshot that it cannot read. Without it, another could be taken for the point,
- * so only one that is lost for good is left out. -E_NOT_FOUND: there is no repository. */
-static int list_snapshots(const struct restic_call *c, struct restic_result *result,
-                          struct json **ret_snapshots, struct err *err)
+ * so only one that is lost for good is left out. option and value: a filter, or empty.
+ * -E_NOT_FOUND: there is no repository. */
+static int list_snapshots(const struct restic_call *c, const char *option, const char *value,
+                          struct restic_result *result, struct json **ret_snapshots,
+                          struct err *err)
 {
     struct listing listing = {0};
     struct restic_command r;
@@ -73,6 +75,8 @@ static int list_snapshots(const struct restic_call *c, struct restic_result *res
     r.ctx = &listing;
     restic_command_add(&r, "--json", "");
     restic_command_add(&r, "--no-lock", "");
+    if (option[0])
+        restic_command_add(&r, option, value);
     const int rc = restic_command_must_run(&r, err);
     if (rc < 0 && restic_command_says(&r, "Is there a repository") &&
         (restic_command_says(&r, "The specified key does not exist") ||
@@ -95,7 +99,11 @@ int restic_list(const struct restic_call *c, struct restic_result *result, struc
     CLEANUP_BUF struct buf out;
     struct json *snapshots = NULL;
     buf_init(&out, RESTIC_POINTS_MAX_BYTES);
-    const int rc = list_snapshots(c, result, &snapshots, err);
+    int rc = list_snapshots(c, "", "", result, &snapshots, err);
+    if (rc == -E_LIMIT &&
+        (rc = list_snapshots(c, "--path=", c->path, result, &snapshots, err)) == 0)
+        add_warning(result, "the repository has too many snapshots to compare those of a pod's "
+                            "volumes: lower `keep`");
     if (rc < 0 && rc != -E_NOT_FOUND)
         return rc;
     const struct json *points = restic_points(c->arena, snapshots, str_of(c->path));
@@ -146,7 +154,8 @@ int restic_expire(const struct restic_call *c, struct restic_result *result, str
     struct restic_command r;
     struct json *snapshots = NULL;
     bool has_forgotten = false;
-    int rc = list_snapshots(c, result, &snapshots, err);
+    int rc =
+        list_snapshots(c, "--tag=" RESTIC_TAG_CLUSTER, text(c, "cluster"), result, &snapshots, err);
     while (rc == 0) {
         const struct json *ids =
             restic_snapshots_expired(c->arena, snapshots, str_of(text(c, "cluster")),
@@ -334,7 +343,7 @@ int restic_restore(const struct restic_call *c, struct restic_result *result, st
     struct restic_command r;
     int64_t version = 0;
     int rc = restic_command_version(c, &version, err);
-    if (rc < 0 || (rc = list_snapshots(c, result, &snapshots, err)) < 0)
+    if (rc < 0 || (rc = list_snapshots(c, "--path=", c->path, result, &snapshots, err)) < 0)
         return rc;
     result->warning[0] = 0; /* other snapshots do not matter */
     const struct json *snapshot =

@@ -40,8 +40,8 @@ int volume_job_put_repository(struct volume_job_lookup *l, const struct json *ba
  * kube/volume/restore_point.h. Returns the source's entry in the Backup's status, or NULL. */
 const struct json *volume_job_put_selection(struct volume_job_lookup *l, const struct json *backup,
                                             const struct json *spec, const struct json *claim);
-/* `repositories`: [{node, password, directory}] of the nodes that may have backed up the claim of
- * that entry. only: the one node of those that is needed, or "". */
+/* `repositories`: [{node, password, directory, hasBackups}] of the nodes that may have backed up
+ * the claim of that entry. only: the one node of those that is needed, or "". */
 int volume_job_put_repositories(struct volume_job_lookup *l, const struct json *backup,
                                 const struct json *spec, const struct json *entry,
                                 struct str only) MUST_CHECK;

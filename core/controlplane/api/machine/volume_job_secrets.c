@@ -182,6 +182,9 @@ int volume_job_put_repositories(struct volume_job_lookup *l, const struct json *
             continue;
         struct json *repository = json_append(l->a, list, json_new(l->a, JSON_OBJECT));
         json_set_str(l->a, repository, "node", n->key);
+        json_set_bool(l->a, repository, "hasBackups",
+                      json_get(entry, "time") && !json_get(entry, "formerNodes") &&
+                          str_eq(n->key, l->node) && str_eq(n->key, json_path_str(entry, "node")));
         const int rc = put_password(l, repository, n->key);
         if (rc < 0)
             return rc;

@@ -68,7 +68,7 @@ static int put_volume(const struct parent *p, int parent_fd, const char *name, s
 static bool is_whole_volume(const char *name)
 {
     const char *suffix = strchr(name, '+');
-    return name[0] != '.' && (!suffix || cstr_eq(suffix, DELETED_VOLUME_SUFFIX));
+    return name[0] != '.' && (!suffix || str_ends(str_of(suffix), STR(DELETED_VOLUME_SUFFIX)));
 }
 
 static int list_parent(const struct parent *p, struct err *err)

@@ -50,6 +50,7 @@ bool volume_job_use_repository(struct volume_job *j, struct str node)
     struct json *secrets = json_object_at(&j->arena, j->arguments, "secrets");
     json_set_str(&j->arena, secrets, "password", json_path_str(r, "password"));
     json_set_str(&j->arena, secrets, "directory", json_path_str(r, "directory"));
+    json_set_bool(&j->arena, j->arguments, "hasBackups", json_path_bool(r, "hasBackups", false));
     return r != NULL;
 }
 
@@ -77,6 +78,8 @@ static void repository_listed(void *ctx, const struct operation_result *r)
         if (json_equal(json_get(p, "backupName"), json_get(j->arguments, "backup")))
             json_set_str(&j->arena, json_append(&j->arena, j->points, json_clone(&j->arena, p)),
                          "node", repository_at(j));
+    if (json_path_str(r->body, "warning").n)
+        json_set_str(&j->arena, j->arguments, "listWarning", json_path_str(r->body, "warning"));
     j->at++;
     list_next(j);
 }
@@ -93,6 +96,9 @@ static void list_next(struct volume_job *j)
         volume_job_fail(j, -E_NOMEM, "out of memory");
         return;
     }
+    /* A snapshot that was left out may be that of the time that is asked for. */
+    if (json_get(j->arguments, "listWarning") && !json_path_str(j->arguments, "notBefore").n)
+        json_set_str(&j->arena, j->arguments, "notBefore", json_path_str(j->arguments, "time"));
     (void)!restore_point_select(j->points, j->arguments, &j->point, &j->failure);
     j->listed(j);
 }
@@ -154,7 +160,7 @@ static void report_points(struct volume_job *j)
     }
     json_set_bool(a, status, "missing", !j->point);
     volume_job_end(j, !j->point && is_of_restore ? "Failed" : "Succeeded",
-                   j->point ? "" : j->failure.text);
+                   j->point ? json_path_cstr(j->arguments, "listWarning") : j->failure.text);
 }
 
 void volume_job_list(struct volume_job *j)
