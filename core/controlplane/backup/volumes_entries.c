@@ -5,7 +5,7 @@
  *                           `--> Failed, until a retry succeeds
  *
  * and has a dueTime exactly while its node has work. The entry of a claim that is gone stays if the
- * claim was backed up, because a restore finds the repositories by it.
+ * claim may have a backup, because a restore finds the repositories by it.
  */
 #include <stdlib.h>
 
@@ -31,23 +31,38 @@ static void set_phase(struct arena *a, struct json *entry, const char *phase, st
         json_set_str(a, entry, "dueTime", due);
 }
 
+static void add_former_node(struct arena *a, struct json *entry, struct json *former,
+                            struct str node)
+{
+    for (const struct json *n = json_first(former); n; n = n->next)
+        if (str_eq(json_str(n), node))
+            return;
+    if (json_count(former) == MAX_FORMER_NODES)
+        json_set_bool(a, entry, "truncated", true);
+    else if (node.n)
+        json_append(a, former, json_new_str(a, node));
+}
+
+/* Puts the entry's node first in formerNodes, and takes `except` out. */
+static void remember_node(struct arena *a, struct json *entry, struct str except)
+{
+    struct json *former = json_new(a, JSON_ARRAY);
+    if (!str_eq(json_path_str(entry, "node"), except))
+        add_former_node(a, entry, former, json_path_str(entry, "node"));
+    for (const struct json *n = json_first(json_get(entry, "formerNodes")); n; n = n->next)
+        if (!str_eq(json_str(n), except))
+            add_former_node(a, entry, former, json_str(n));
+    if (json_count(former))
+        json_set(a, entry, "formerNodes", former);
+    else
+        json_remove(entry, "formerNodes");
+}
+
 /* A node that has had a job may have a snapshot that it never reported. */
 static void set_node(struct arena *a, struct json *entry, struct str node)
 {
-    const struct str before = json_path_str(entry, "node");
-    if (before.n && !str_eq(before, node)) {
-        struct json *former = json_new(a, JSON_ARRAY);
-        json_append(a, former, json_new_str(a, before));
-        for (const struct json *n = json_first(json_get(entry, "formerNodes")); n; n = n->next) {
-            if (str_eq(json_str(n), node))
-                continue;
-            if (json_count(former) == MAX_FORMER_NODES)
-                json_set_bool(a, entry, "truncated", true);
-            else
-                json_append(a, former, json_clone(a, n));
-        }
-        json_set(a, entry, "formerNodes", former);
-    }
+    if (json_get(entry, "formerNodes") || !str_eq(json_path_str(entry, "node"), node))
+        remember_node(a, entry, node);
     json_set_str(a, entry, "node", node);
 }
 
@@ -121,12 +136,16 @@ struct json *volume_entry_new(struct arena *a, const struct volume_view *view,
     take_last_run(a, entry, c);
     if (c->selected && !c->skipped) {
         describe_usable(a, entry, view, c);
-        return entry;
+    } else {
+        set_phase(a, entry, c->selected ? "Skipped" : "Removed", str_of(c->skipped), STR(""));
+        if (c->reason)
+            json_set_cstr(a, entry, "reason", c->reason);
     }
-    set_phase(a, entry, c->selected ? "Skipped" : "Removed", str_of(c->skipped), STR(""));
-    if (c->reason)
-        json_set_cstr(a, entry, "reason", c->reason);
-    return c->selected || json_get(entry, "time") ? entry : NULL;
+    /* Its first backup may be unreported, or be the predecessor's from after the restored file. */
+    if ((json_get(c->entry, "dueTime") || view->is_inherited) && !json_get(entry, "dueTime") &&
+        !json_get(entry, "time"))
+        remember_node(a, entry, STR(""));
+    return c->selected || json_get(entry, "time") || json_get(entry, "formerNodes") ? entry : NULL;
 }
 
 /* ---- which are listed ---- */

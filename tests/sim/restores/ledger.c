@@ -117,6 +117,8 @@ struct series {
     const char *backup, *claim;
     int64_t max_run_s;
     int64_t max_read_s;
+    int64_t
+        max_known_s; /* a later run may be in a repository that the restored file does not name */
 };
 
 static bool is_in(const struct series *s, const struct restic_record *r)
@@ -136,6 +138,8 @@ static bool is_certain(const struct choice *c, const struct series *s,
                        const struct restic_record *one)
 {
     bool in_time = false;
+    if (one->run_s > s->max_known_s)
+        return false;
     EACH_RECORD (r) {
         if (!is_in(s, r) || r->run_s != one->run_s)
             continue;
@@ -163,6 +167,7 @@ static bool go_back(const struct choice *c, struct series *s)
     if (!origin)
         return false;
     s->cluster = origin->cluster;
+    s->max_known_s = origin->time_s;
     if (c->file && origin->time_s < s->max_run_s)
         s->max_run_s = origin->time_s;
     return true;
@@ -171,9 +176,10 @@ static bool go_back(const struct choice *c, struct series *s)
 static struct series first_series(const struct choice *c, const char *backup, const char *claim)
 {
     if (c->file)
-        return (struct series){c->file->cluster, backup, claim, c->file->time_s, INT64_MAX};
+        return (struct series){c->file->cluster, backup,    claim,
+                               c->file->time_s,  INT64_MAX, INT64_MAX};
     const int64_t max_s = c->time_s ?: INT64_MAX;
-    return (struct series){c->cluster, backup, claim, max_s, max_s};
+    return (struct series){c->cluster, backup, claim, max_s, max_s, INT64_MAX};
 }
 
 static const struct restic_record *promise_of(const struct choice *c, const char *backup,
