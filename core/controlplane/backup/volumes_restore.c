@@ -11,6 +11,8 @@
 #include "kube/volume/restore_point.h"
 #include "lib/codec/time.h"
 
+enum { OTHER_BACKUP_WAIT_MS = 3 * 60 * 1000 };
+
 struct pass {
     struct volume_pass *x;
     struct arena *a;
@@ -55,23 +57,26 @@ static const struct json *want_job(struct pass *p, struct json *job)
 
 /* ---- the point ---- */
 
-static int distance_of(const struct json *list)
+/* Another Backup's run is never the one that was asked for, even if it has the same time. */
+static int distance_of(const struct pass *p, const struct json *list)
 {
     const struct str reason = json_path_str(list, "status.reason");
-    return !reason.n ? 0 : str_is(reason, RESTORE_POINT_OLDER) ? 1 : 2;
+    if (reason.n)
+        return str_is(reason, RESTORE_POINT_OLDER) ? 1 : 2;
+    return !json_equal(json_path(list, "spec.restore.backupName"), json_get(p->spec, "backupName"));
 }
 
 static void take_point(struct pass *p, const struct json *job)
 {
     json_set(p->a, p->status, "point", json_clone(p->a, json_path(job, "status.point")));
-    if (distance_of(job))
+    if (distance_of(p, job))
         json_set_cstr(p->a, p->status, "reason",
-                      distance_of(job) == 1 ? RESTORE_POINT_OLDER : RESTORE_POINT_OTHER_CLUSTER);
+                      distance_of(p, job) == 1 ? RESTORE_POINT_OLDER : RESTORE_POINT_OTHER_CLUSTER);
 }
 
-static bool is_better(const struct json *list, const struct json *than)
+static bool is_better(const struct pass *p, const struct json *list, const struct json *than)
 {
-    int order = than ? distance_of(than) - distance_of(list) : 1;
+    int order = than ? distance_of(p, than) - distance_of(p, list) : 1;
     if (!order)
         order = str_cmp(json_path_str(list, "status.point.time"),
                         json_path_str(than, "status.point.time"));
@@ -87,12 +92,27 @@ static const struct json *list_backup(struct pass *p, struct str backup)
     json_set_path(p->a, job, "spec.restore.backupName", json_new_str(p->a, backup));
     const struct json *list = want_job(p, job);
     if (volume_job_has_phase(list, "Succeeded") &&
-        str_eq(json_path_str(list, "status.point.backupName"), backup) && is_better(list, p->best))
+        str_eq(json_path_str(list, "status.point.backupName"), backup) &&
+        is_better(p, list, p->best))
         p->best = list;
     return list;
 }
 
-/* Another Backup's target may be lost with the machine, so its failure holds nothing up. */
+/* The volumes of a pod would choose different runs if one of them gave up after a single error. But
+ * another Backup's target may be lost with the machine, so its failure holds nothing up long. */
+static bool is_awaited(struct pass *p, const struct json *list)
+{
+    if (!volume_job_has_phase(list, "Failed"))
+        return !volume_job_has_phase(list, "Succeeded");
+    const int64_t left_ms = time_text_ms(json_path_str(list, "metadata.creationTimestamp"), 0) +
+                            OTHER_BACKUP_WAIT_MS -
+                            loop_realtime_ns(p->x->v->client->loop) / 1000000;
+    if (left_ms <= 0 || json_path_bool(list, "status.missing", false))
+        return false;
+    plan_requeue(p->x->plan, left_ms);
+    return true;
+}
+
 static bool list_other_backup(void *ctx, struct object *o)
 {
     struct pass *p = ctx;
@@ -102,9 +122,7 @@ static bool list_other_backup(void *ctx, struct object *o)
     if (!view || str_is(json_path_str(p->spec, "backupName"), o->name) ||
         !volume_backup_selects(p->a, view->backup, p->claim))
         return true;
-    const struct json *list = list_backup(p, str_of(o->name));
-    p->awaits_lists |=
-        !volume_job_has_phase(list, "Succeeded") && !volume_job_has_phase(list, "Failed");
+    p->awaits_lists |= is_awaited(p, list_backup(p, str_of(o->name)));
     return true;
 }
 
@@ -113,7 +131,7 @@ static void resolve(struct pass *p)
 {
     const struct json *list = list_backup(p, json_path_str(p->spec, "backupName"));
     const bool lacks_run =
-        p->best ? distance_of(p->best) > 0 : json_path_bool(list, "status.missing", false);
+        p->best ? distance_of(p, p->best) > 0 : json_path_bool(list, "status.missing", false);
     if (lacks_run && json_path_bool(p->spec, "allowOtherBackups", false))
         cache_each(p->x->v->backups, list_other_backup, p);
     if (p->best && !p->awaits_lists)

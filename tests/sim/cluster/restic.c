@@ -267,8 +267,10 @@ static int restore(struct step *s)
     world_write(s->machine, file, STR("half of a restore"));
     if (before_object(s) != OBJECT_CHANGES)
         return fail_target(s);
-    if (restic_is_damaged(r))
+    if (restic_is_damaged(r)) {
+        misses++;
         return err_set(&s->err, E_IO, RESTIC_DAMAGE_MESSAGE);
+    }
     world_write(s->machine, file, str_of(r->rows));
     if (!argument(s, "part")[0] && json_path_i64(s->on.job, "encryption", 0))
         world_write(s->machine, sim_text("%s/" ENCRYPTED_MARK, staging), STR(""));

@@ -51,7 +51,7 @@ bool restic_is_running(int machine);
 
 /* What the last restore has staged for the volume in that directory, or NULL. */
 const struct restic_record *restic_staged(int machine, const char *directory);
-/* The restores that have failed because their snapshot was forgotten. */
+/* The restores that have failed because their snapshot was forgotten or is damaged. */
 unsigned restic_misses(void);
 bool restic_has_backup(const char *backup, const char *namespace, const char *claim);
 

@@ -97,8 +97,8 @@ static void check_moments(struct restore *r)
                 ledger_check_moment(r->records[INDEX(r, a)], r->records[INDEX(r, b)]);
 }
 
-/* NULL: it has succeeded, or has failed for want of a backup, which may have expired since it was
- * chosen. */
+/* NULL: it has succeeded, or has failed for want of a backup, which may be damaged, or have expired
+ * since it was chosen. */
 static const char *has_ended(struct restore *r, const struct claim *claim, bool *ret_succeeded)
 {
     const struct response response = world_request(owner_api(r->cluster->control), "GET",
