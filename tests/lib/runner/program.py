@@ -64,6 +64,8 @@ class Program:
         env = {k: v for k, v in os.environ.items() if not k.lower().endswith("_proxy")}  # nodes would use it
         for name in "MAKEFLAGS", "MFLAGS", "MAKELEVEL":  # a test's make is not a part of the one that started the runner
             env.pop(name, None)
+        env.pop("PYTHONDONTWRITEBYTECODE", None)  # each script would compile tests/lib again
+        env["PYTHONPYCACHEPREFIX"] = str(BUILD.absolute() / "pycache")
         sanitized = os.path.relpath(self.path).startswith(SANITIZED) and self.header.get("binary") != "shipped"
         env.setdefault("KEELSON", str(BUILD / ("asan/keelson" if sanitized else "keelson")))
         env["ASAN_OPTIONS"] = f"{ASAN_OPTIONS}:{env.get('ASAN_OPTIONS', '')}"
