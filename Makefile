@@ -407,16 +407,16 @@ test:
 # All other scripts. Guests start as soon as there is an image, and the rest is built beside them.
 system_scripts = $(filter-out $(TEST_SCRIPTS),$(call SCRIPTS,$(1)))
 after = --build '$(quiet_make) goals GOALS=$(1)'
-GUEST_TESTS = $(call SCRIPTS,boot) tests/docs/qemu_test.py
-HOST_TESTS = $(filter-out $(GUEST_TESTS),$(call system_scripts,cluster oci docs))
+GUEST_TESTS = $(call SCRIPTS,boot)
+HOST_TESTS = $(call system_scripts,cluster oci docs)
 BACKGROUND_TESTS = $(LINTS) $(call system_scripts,sim golden)
-SYSTEM_PROGS := $(SANITIZED_SIMULATORS) $(BUILD)/libfuzzer/sanitizers_test
+SYSTEM_PROGS := $(call prog,tests/sim/store/store_sim.c)
 test-system:
 	@$(refuse_only) test "$$(id -u)" = 0 || { echo "make $@ starts nodes on this machine, so it needs root" >&2; exit 2; }
 	@image/prerequisites system-packages
 	+@$(call build,system-tools all $(BUILD)/deaths_test,$(BUILD)/keelson.img)
 	@MAKEFLAGS='$(filter-out --jobserver-%,$(MAKEFLAGS))' $(RUN) --cgroups /sys/fs/cgroup \
-	    -j $(JOBS) $(GUEST_TESTS) $(call after,host-programs) -j $$((3 * $(JOBS))) $(HOST_TESTS) \
+	    -j $(JOBS) $(GUEST_TESTS) $(call after,host-programs) -j $$((4 * $(JOBS))) $(HOST_TESTS) \
 	    $(call after,background-programs) --background -j $(JOBS) -t 3600 $(BACKGROUND_TESTS) $(SYSTEM_PROGS)
 system-tools:
 	@image/prerequisites test-system
@@ -427,12 +427,17 @@ only = $(foreach p,$(1),$(if $(strip $(foreach w,$(or $(ONLY),/),$(findstring $(
 check_only = $(foreach w,$(ONLY),$(if $(findstring $(w),$(1)),,$(error ONLY: no program's path contains '$(w)')))
 check_number = case '$($(1))' in *[!0-9]*) echo "$(1) takes a whole number, not '$($(1))'" >&2; exit 2 ;; esac
 LONG = $(call only,$(call find_scripts,tests,long))
+# for_long PREFIX PROGRAMS: the programs, if a selected script's path starts so
+for_long = $(if $(filter tests/$(1)%,$(LONG)),$(2))
+LONG_PROGS = $(strip $(call for_long,sim/,$(SIMULATORS)) $(call for_long,sim/sanitized,$(SANITIZED_SIMULATORS)) \
+    $(call for_long,sim/instructions,$(BUILD)/sim/instructions_sim) $(call for_long,fuzz/,$(BUILD)/libfuzzer/sanitizers_test) \
+    $(call for_long,unit/sweeps,$(call prog,$(shell grep -l tests/lib/sweep.h $(UNIT)))))
 HISTORY ?= $(BUILD)/test-long.jsonl
 test-long:
 	@$(call check_only,$(LONG)) $(call check_number,MINUTES)
 	@image/prerequisites test-system
-	+@$(if $(filter tests/sim/%,$(LONG)),$(call build,$(SIMULATORS)))
-	+@$(if $(filter-out tests/sim/%,$(LONG)),$(call build,all $(if $(filter tests/cluster/%,$(LONG)),asan $(BUILD)/counted/keelson) $(BUILD)/deaths_test,$(BUILD)/keelson.img))
+	+@$(if $(LONG_PROGS),$(call build,$(LONG_PROGS)))
+	+@$(if $(filter-out tests/sim/% tests/fuzz/% tests/unit/sweeps%,$(LONG)),$(call build,all $(if $(filter tests/cluster/%,$(LONG)),asan $(BUILD)/counted/keelson) $(BUILD)/deaths_test,$(BUILD)/keelson.img))
 	@$(RUN) --cgroups /sys/fs/cgroup --history $(HISTORY) $(if $(AGAIN),--again) $(MINUTES:%=--budget %) -j $(JOBS) -t 7200 $(LONG)
 check-oom: $(filter %_oom_test,$(UNIT_PROGS))
 	@$(RUN) -j $(JOBS) $^
@@ -501,7 +506,7 @@ soak: $(BUILD)/sim/store_sim $(BUILD)/sim/controllers_sim
 check-mutants: $(SIMULATORS)
 	@BUILD=$(BUILD) tests/sim/mutants $(MUTANT)
 soak-power: image
-	@CUTS=$(or $(CUTS),200) SEED=$(or $(SEED),$$(date +%s)) BUILD=$(BUILD) tests/boot/cluster_test.py
+	@CUTS=$(or $(CUTS),200) SEED=$(or $(SEED),$$(date +%s)) BUILD=$(BUILD) tests/boot/cluster_long.py
 check-qemu:
 	+@$(call build,all $(BUILD)/deaths_test,$(BUILD)/keelson.img)
 	@$(RUN) -j $(JOBS) $(call SCRIPTS,boot)

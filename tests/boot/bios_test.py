@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """What GRUB starts on a legacy BIOS, from the disk image and the ISO. In place of Linux, the kernel images have a program
-that prints its command line and its initrd. bios_long.py runs real nodes."""
+that prints its command line and its initrd. The ISO takes EXHAUSTIVE=1, and bios_long.py runs real nodes."""
 
 import os
 import re
@@ -102,11 +102,12 @@ def a_configured_iso_boots_from_a_cd_and_from_a_stick(m: Machine) -> None:
     same(m.boots(f"-device qemu-xhci {iso.drive('usb-storage')}"), "new keelson.bios=")
 
 
+ISO_STEPS = [the_stock_iso_starts_an_installed_node_unless_told_to_reinstall, a_configured_iso_boots_from_a_cd_and_from_a_stick]
+
 if __name__ == "__main__":
     machine = Machine(Path(cluster.BUILD, "test-bios"))
     try:
         sys.exit(steps.run([the_highest_generation_gets_one_try, a_damaged_kernel_image_is_skipped,
-                            the_stock_iso_starts_an_installed_node_unless_told_to_reinstall,
-                            a_configured_iso_boots_from_a_cd_and_from_a_stick], machine))
+                            *(ISO_STEPS if os.environ.get("EXHAUSTIVE") else [])], machine))
     finally:
         machine.down()

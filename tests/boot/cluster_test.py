@@ -1,29 +1,36 @@
 #!/usr/bin/env python3
 # timeout: 1500
 # guests: 3
-"""Three nodes in QEMU form a cluster by token. Their power is cut in turn while clients write through each API, and
-nothing acknowledged is missing on any of them, nor in a database that runs there. The leader dies for good and is replaced; a backup becomes a cluster.
-Without CUTS, there are three cuts and no database. `make soak-power` cuts longer; SEED draws what the disks lose."""
+"""Three control plane nodes in QEMU, on the two links of tests/network, form a cluster by token. Connections outlast
+changes to the tunnels that need a guest's kernel. Then the power is cut while clients write through each API, and nothing
+acknowledged is missing on any node. The leader dies for good and is replaced. cluster_long.py has more cuts, a database,
+a restore, other hardware and a virtual IP."""
 
 import http.client
 import json
 import os
 import random
+import re
 import ssl
 import subprocess
 import sys
 import tempfile
 import threading
 import time
+from pathlib import Path
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+sys.path[:0] = [str(Path(__file__).resolve().parents[1] / name) for name in ("network", "lib")]
+import beds  # noqa: E402
+import checks  # noqa: E402
 import cluster  # noqa: E402
+import hosts  # noqa: E402
+import links  # noqa: E402
+import released_disk  # noqa: E402
 from control import certificates, expect  # noqa: E402
-from database import Database  # noqa: E402
-from waiting import until  # noqa: E402
+from guests import Guests  # noqa: E402
+from testbed import IMAGE  # noqa: E402
+from waiting import STABLE_LEADER, until  # noqa: E402
 
-CUTS = int(os.environ.get("CUTS", "3"))
-SEED = int(os.environ.get("SEED") or 1)
 # A node is cut while the one before is still booting: two of three are off, and nobody can write until they are back.
 BOTH_EVERY = 5
 BACK_S = 300
@@ -41,7 +48,12 @@ spec:
     spec:
       terminationGracePeriodSeconds: 0
       containers:
-      - {name: web, image: REGISTRY/web:v1, lifecycle: {stopSignal: SIGKILL}, readinessProbe: {httpGet: {path: /, port: 8080}, periodSeconds: 1}}
+      - name: web
+        image: IMAGE
+        imagePullPolicy: IfNotPresent
+        command: [sh, -c, "cd /tmp; echo >index.html; exec httpd -f -p 8080"]
+        lifecycle: {stopSignal: SIGKILL}
+        readinessProbe: {httpGet: {path: /, port: 8080}, periodSeconds: 1}
 """
 
 
@@ -50,15 +62,15 @@ class Api:
 
     def __init__(self, c, node, timeout=5):
         with tempfile.TemporaryDirectory() as d:
-            crt, key, ca = certificates(os.path.join(c.dir, node, "kubeconfig"), d)
+            crt, key, ca = certificates(c.kubeconfig(node), d)
             self.tls = ssl.create_default_context(cafile=ca)
             self.tls.load_cert_chain(crt, key)
-        self.at, self.timeout, self.http = c.api_port(node), timeout, None
+        self.at, self.timeout, self.http = c.reach(6443, node), timeout, None
 
     def ask(self, method, path, body=None, accept="application/json"):
         """Status and answer. OSError, HTTPException: nobody knows what became of it."""
         try:
-            self.http = self.http or http.client.HTTPSConnection("127.0.0.1", self.at, context=self.tls, timeout=self.timeout)
+            self.http = self.http or http.client.HTTPSConnection(self.at, context=self.tls, timeout=self.timeout)
             self.http.request(method, path, body and json.dumps(body), {"Content-Type": "application/json", "Accept": accept})
             r = self.http.getresponse()
             return r.status, json.loads(r.read() or b"{}")
@@ -172,18 +184,14 @@ def say(text):
 
 
 class Test:
-    def __init__(self):
-        self.c = cluster.Cluster(os.path.join(cluster.BUILD, "test-cluster"), memory=512, nodes=3, control=3,
-                                 options=["--direct", "--power-loss", "--hardware", "virtio,proxmox,vmware"])
-        self.history = History(self.c)
-        self.database = Database(self.c)
-        self.backup = self.c.dir + "-backup"
+    """The steps, for a bed of three control plane nodes that has wipe(node). restore() needs a Cluster."""
 
-    # ---- steps ----
-    def form(self):
-        began = time.time()
-        self.c.up()
-        say(f"three nodes Ready after {time.time() - began:.1f} s")
+    def __init__(self, c):
+        self.c = c
+        self.history = History(c)
+        self.backup = os.path.join(c.dir, "backup")
+
+    def has_three_voters(self):
         cluster.retry(lambda: expect({m["status"]["role"] for m in members(self.c, "node2").values()} == {"Leader", "Voter"}
                                      and len(members(self.c, "node2")) == 3, "three voters"))
 
@@ -192,33 +200,23 @@ class Test:
             expect([n.split()[1:3] for n in nodes] == [["Ready", "control-plane"]] * 3, f"nodes: {nodes}")
         cluster.retry(named)
 
-    def common_kubeconfig_works(self):
-        """The one that `up` prints, whichever node is off."""
-        argv = ["kubectl", "--kubeconfig", os.path.join(self.c.dir, "kubeconfig"), "--request-timeout=5s", "get", "nodes"]
-        cluster.retry(lambda: expect(subprocess.run(argv, capture_output=True).returncode == 0, "no API at DIR/kubeconfig"))
+    def after_failover(self):
+        """More checks while node1 or the leader is off."""
 
-    def deploy(self):
-        self.c.kubectl("node3", "create", "--validate=false", "-f", "-", input=DEPLOYMENT.replace("REGISTRY", self.c.registry))
+    def deploy(self, image):
+        self.c.kubectl("node3", "create", "--validate=false", "-f", "-", input=DEPLOYMENT.replace("IMAGE", image))
         self.c.kubectl("node2", "rollout", "status", "deployment/web", "--timeout=180s", timeout=200)
         self.c.kubectl("node1", "delete", "deployment", "web")  # its work is not what is measured next
 
-    def cut_under_the_database(self):
-        self.database.write()
-        for node in self.c.nodes:
-            self.c.kill(node)
-        for node in self.c.nodes:
-            self.c.start(node, wait=False)
-        cluster.retry(self.database.check, BACK_S, 2)
-
-    def cut_in_turn(self):
+    def cut_in_turn(self, cuts, seed):
         c, h, off = self.c, self.history, set()
-        random.seed(SEED)
-        say(f"seed {SEED}, {CUTS} cuts")
-        for n in range(CUTS + 1):
+        random.seed(seed)
+        say(f"seed {seed}, {cuts} cuts")
+        for n in range(cuts + 1):
             c.api().create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": f"cut-{n}"}})
         h.begin()
         first = c.nodes.index(until(lambda: leader(c, "node1")))
-        for n in range(CUTS):
+        for n in range(cuts):
             victim, written = c.nodes[(first + n) % 3], h.count()
             h.hurry.set()
             if not off:
@@ -232,10 +230,11 @@ class Test:
                 if leads == victim:
                     say(f"cut {n}: {victim} led; next write {time.time() - began:.2f} s after its end")
             if not off and victim in ("node1", leads):
-                self.common_kubeconfig_works()
-            c.tool("start", victim, "--no-wait", env={"POWER_LOSS_SEED": str(random.randrange(1 << 31))})
+                self.after_failover()
+            os.environ["POWER_LOSS_SEED"] = str(random.randrange(1 << 31))
+            c.start(victim, wait=False)
             off.add(victim)
-            if n % BOTH_EVERY == 1 and n + 1 < CUTS:
+            if n % BOTH_EVERY == 0 and n + 1 < cuts:
                 continue
             h.hurry.clear()
             place, h.place = h.place, f"cut-{n + 1}"
@@ -249,6 +248,7 @@ class Test:
             h.check(node)
 
     def replace_the_leader(self):
+        """Returns its name."""
         c = self.c
         dead = until(lambda: leader(c, "node1"))
         here, there = (n for n in c.nodes if n != dead)
@@ -257,11 +257,11 @@ class Test:
         began = time.time()
         cluster.retry(lambda: c.api(here).apply({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "after"}, "data": {"v": "1"}}))
         say(f"{dead} led and is gone for good; a client wrote {time.time() - began:.1f} s after its end")
-        self.common_kubeconfig_works()
+        self.after_failover()
         c.kubectl(there, "delete", "member", dead)
-        c.tool("wipe", dead)
+        c.wipe(dead)
         began = time.time()
-        c.tool("start", dead, "--no-wait")
+        c.start(dead, wait=False)
 
         def votes():
             m = members(c, here).get(dead, {"spec": {"id": old}})
@@ -270,6 +270,7 @@ class Test:
         say(f"its replacement votes {time.time() - began:.1f} s after it was switched on")
         self.history.check(dead)
         expect(c.kubectl(dead, "get", "configmap", "after", "-o", "jsonpath={.data.v}") == "1", "what was written meanwhile")
+        return dead
 
     def restore(self):
         c = self.c
@@ -278,49 +279,46 @@ class Test:
         say(f"the backup has {os.path.getsize(self.backup) >> 10} KiB")
         for node in c.nodes:
             c.kill(node)
-        c.tool("wipe", "node2", self.backup)
+        c.wipe("node2", self.backup)
         began = time.time()
-        c.tool("start", "node2", "--no-wait")
+        c.start("node2", wait=False)
         self.history.check("node2")
         say(f"a blank node has the backup's state {time.time() - began:.1f} s after it was switched on")
         cluster.retry(lambda: expect(list(members(c, "node2")) == ["node2"] and leader(c, "node2") == "node2", members(c, "node2")))
         c.kubectl("node2", "create", "configmap", "restored")
 
 
+class ControlPlanes(Guests):
+    power_loss = True
+
+    def __init__(self):
+        super().__init__(control=3, config=STABLE_LEADER)  # the checks of the network repeat no request
+
+
 def main():
-    t, failed = Test(), False
-    try:
-        for name, fn in (("three nodes form a cluster by token", t.form),
-                         ("a deployment runs on them", t.deploy),
-                         ("a database is applied: a StatefulSet with claims and a budget", t.database.apply),
-                         ("it is rolled and keeps its data", t.database.roll),
-                         ("it is scaled, and its members find each other by name", t.database.scale),
-                         ("its nodes are drained as far as its budget allows", t.database.drain),
-                         ("its data is there after all machines lost their power", t.cut_under_the_database),
-                         ("its volumes go with their claims", t.database.delete),
-                         ("nothing acknowledged is lost when the power is cut in turn", t.cut_in_turn),
-                         ("the leader is replaced", t.replace_the_leader),
-                         ("a backup becomes a cluster again", t.restore)):
-            if "CUTS" not in os.environ and fn not in (t.form, t.deploy, t.cut_in_turn, t.replace_the_leader, t.restore):
-                continue
-            began = time.time()
-            try:
-                expect(not failed, "not run, an earlier step failed")
-                fn()
-                print(f"ok {name}", flush=True)
-                say(f"{time.time() - began:.1f} s")
-            except Exception as e:
-                print(f"not ok {name}: {str(e)[:1500]}", flush=True)
-                if not failed:
-                    t.c.print_logs()
-                failed = True
-    finally:
-        t.history.end()
-        t.c.down()
-        if os.path.exists(t.backup):
-            os.unlink(t.backup)
-    sys.exit(1 if failed else 0)
+    def deploy(c):
+        c.close_shells()
+        c.k("delete", "pods", "--all")  # they would start again after each cut
+        t.deploy(IMAGE)
+
+    def replace(c):
+        released_disk.use()
+        console = c.console(t.replace_the_leader()).rpartition("boot: mounted")[2]
+        del os.environ["DISK_IMAGE"]
+        expect(re.search(r"\(vda2\): mounted filesystem \S+ r/w .* Quota mode: none", console), "it has project quotas")
+        blocks = re.findall(r"\(vda2\): resized filesystem to (\d+)", console)
+        expect(blocks and int(blocks[0]) * 4096 > 100 << 20, f"it was not grown: {blocks} blocks")
+
+    hosts.enter_namespace()
+    t = Test(ControlPlanes())
+    return beds.run(t.c, [
+        ("three nodes on two links run a pod each", lambda c: checks.start(c, checks.configure(c, links))),
+        ("they have formed a cluster by token", lambda _: t.has_three_voters()),
+        *links.MEET, *links.KERNEL_TUNNELS, links.BACK,
+        ("a deployment runs on them", deploy),
+        ("nothing acknowledged is lost when the power of the leader and another node is cut", lambda _: t.cut_in_turn(cuts=2, seed=1)),
+        ("the leader is replaced, by a node that mounts and grows the state partition of a released image", replace)], keep_going=False)
 
 
 if __name__ == "__main__":
-    main()
+    sys.exit(main())

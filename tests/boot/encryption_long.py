@@ -2,7 +2,7 @@
 # guests: 2
 # timeout: 3000
 """Searches whole disks for secrets (docs/security/encryption-at-rest.md): a worker's, and one that release a5e3c93 ran
-on. first_light_test.py does it for a control plane node. Unlocks a protected disk whose TPM was cleared.
+on. first_light_long.py does it for a control plane node. Unlocks a protected disk whose TPM was cleared.
 Arguments select steps by a word of their names."""
 
 import base64

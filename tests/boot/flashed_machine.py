@@ -10,9 +10,11 @@ import urllib.request
 from pathlib import Path
 
 import cluster
+import everyday
 import stolen_disk
 from control import expect
-from pods import INSPECTOR, Object, pod, until
+from pods import INSPECTOR, Object, pod, same, until
+from waiting import DEADLINE
 
 SCREEN_ONLY = ("mini-pc", "thin-client")
 WRITABLE = ("/var/lib/app", "/var/log/app", "/mnt/media", "/opt/app", "/srv/app", "/data/app", "/home/app",
@@ -95,6 +97,15 @@ class FlashedMachine(cluster.Cluster):
         if self.profile == "mini-pc":  # the only one with a UUID
             expect(node["status"]["nodeInfo"]["systemUUID"].startswith("6b65656c-736f-4e00-8000-"), node["status"]["nodeInfo"])
 
+    @classmethod
+    def running_in(cls, directory: Path) -> "FlashedMachine":
+        """The node that somebody else has started there with a plain `qemu/cluster up`."""
+        machine = cls("virtio")
+        machine.dir = str(directory)
+        node = machine.node()
+        machine.name, machine.machine_id = node["metadata"]["name"], node["status"]["nodeInfo"]["machineID"]
+        return machine
+
     def serve(self) -> None:
         self.load_images("web-v1")
         for item in workload(self.name):
@@ -154,8 +165,39 @@ class FlashedMachine(cluster.Cluster):
         shutil.rmtree(self.home, ignore_errors=True)
 
 
+def web_console(m: FlashedMachine) -> None:
+    url = f"https://127.0.0.1:{m.api_port('node1')}/ui/"
+    said = m.tool("up")
+    assert url in said, said
+    command = re.findall(r"login link with: +(.*)", said)[0]
+    link = subprocess.run(command, shell=True, capture_output=True, text=True, timeout=DEADLINE)
+    assert link.stdout.startswith(url + "#code="), link
+    assert "main.js" in m.k("get", "--raw", "/ui/")
+    until(m.console, lambda screen: url in screen, what="the screen to name the web console")
+
+
+def nothing_is_left_after_deletion(m: FlashedMachine) -> None:
+    uids = [p["metadata"]["uid"] for p in m.api().list("pods") if re.match("web-|db-|client", p["metadata"]["name"])]
+    same(len(uids), 4)
+    assert m.leftovers(uids), "the inspector does not see the pods while they are there"
+    journal = m.shell("grep -h ' runtime: ' /host/state/journal/*")
+    assert "CONFIG_" not in journal, f"the image's kernel lacks something: {journal}"
+    m.k("delete", "statefulset/db", "pvc/data-db-0", "deployment/web", "service/web", "configmap/web-config", "pod/client",
+        "--timeout=120s", timeout=130)
+    until(lambda: not everyday.web_pods(m), what="the pods to be deleted")
+    until(lambda: m.leftovers(uids), lambda left: not left, pause=2)
+    address = m.reach(everyday.NODE_PORT)
+    try:
+        everyday.get(address, timeout=3)
+    except OSError:
+        return
+    raise AssertionError("the node port still responds")
+
+
 BOOT = "the README's steps give a Ready node with a name of its own", FlashedMachine.up
 RUNNING = [("a Deployment is served through a Service", FlashedMachine.serve),
            ("the status is on the console and the monitor, and returns when it is wiped", FlashedMachine.screen),
            ("host files exist, host paths take writes, and nothing else does", FlashedMachine.host_paths)]
+WEB_CONSOLE = "the screen and qemu/cluster name the web console, and the login command works", web_console
+DELETION = "nothing is left after deletion", nothing_is_left_after_deletion  # of everyday.deploying()
 POWER_CUT = "volume, host paths, name and machine ID survive a power cut", FlashedMachine.power_cut

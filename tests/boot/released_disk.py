@@ -12,7 +12,7 @@ MIB = 1 << 20
 
 
 def use() -> None:
-    """Nodes that are made from now on get it."""
+    """Nodes that are made from now on get it. They have no system image."""
     image = bytearray(Path(cluster.BUILD, "keelson.img").read_bytes())
     state = lzma.decompress(Path(__file__).with_name("state-0.1.0.ext4.xz").read_bytes())
     start = next(at for at in range(0, len(image), MIB) if image.startswith(b"KEELSON-STATE", at + LABEL_AT))

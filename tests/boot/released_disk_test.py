@@ -5,7 +5,7 @@ left it, with zeros in place of its boot loaders, kernel image and system image.
 pod and its PersistentVolume. The node of a5e3c93 has no configured name; later ones have two slots and a NodeConfiguration.
 From c50ffa8 on, it ran with a legacy BIOS and comes with the release's scripts that make its GRUB, which no upgrade replaces.
 From e0b860d on, it has an encrypted volume, a deleted encrypted one, and a restic repository on a data disk (bulk.img).
-released_disk_long.py has the slower checks. Its keys open nothing else. To pack another release:
+This test boots the last release's disk, and released_disk_long.py the others. Their keys open nothing else. To pack another release:
 
     tests/boot/released_disk_test.py --write ITS-BUILD-DIRECTORY FILE.tar.xz
 """
@@ -165,27 +165,6 @@ class Machine(Pc):
         pods.same(identity(self), {"name": "keelson", **self.api().get("configmap", "before")["data"]})
 
 
-def it_opens_whole_and_says_that_the_system_image_is_missing(m: Machine) -> None:
-    m.unpack()
-    run("mcopy", "-o", "-i", f"{m.disk.path}@@1M", m.build / "keelson.efi", LOADER)
-    m.launch(m.disk.drive("nvme,serial=1"), firmware=True)
-    m.has_everything(2)
-    m.wait("no system image, so only basic drivers are available")
-    m.stop()
-    assert re.search(r"Total journal size: +16M\n", run("dumpe2fs", "-h", m.disk.state))
-
-
-def with_the_system_image_it_gets_the_second_boot_partition(m: Machine) -> None:
-    state = m.disk.partitions()["KEELSON-STATE"]
-    m.disk.debugfs("mkdir system")
-    m.disk.debugfs(f"write {m.build}/system.img {system_image(m.build)}")
-    m.launch(m.disk.drive("virtio-blk-pci"))
-    m.has_everything(3)
-    now = pods.until(m.disk.partitions, lambda found: "KEELSON-BOOT" in found)
-    assert (now["KEELSON-STATE"]["start"], now["KEELSON-STATE"]["size"]) == (state["start"], state["size"])
-    assert "no system image" not in m.console() and "checking the state partition" not in m.console()
-
-
 def add_system_image(m: Machine) -> None:
     """In a copy of the partition, because e2fsck cannot replay a journal at an offset."""
     def repair() -> None:
@@ -223,10 +202,6 @@ def confirm_in_the_second_slot(m: Machine, release: str, bios: bool) -> None:
     assert "this release is on trial" in m.console() and not re.search("no system image|checking the state partition", m.console())
 
 
-def a_disk_with_two_slots_confirms_this_release_in_the_second(m: Machine) -> None:
-    confirm_in_the_second_slot(m, "fffe9a7", bios=False)
-
-
 def a_released_bios_boot_loader_starts_this_release_on_trial(m: Machine) -> None:
     confirm_in_the_second_slot(m, "e0b860d", bios=True)
 
@@ -255,10 +230,7 @@ if __name__ == "__main__":
         sys.exit()
     machine = Machine(Path(cluster.BUILD, "test-released-disk"))
     try:
-        sys.exit(steps.run([it_opens_whole_and_says_that_the_system_image_is_missing,
-                            with_the_system_image_it_gets_the_second_boot_partition,
-                            a_disk_with_two_slots_confirms_this_release_in_the_second,
-                            a_released_bios_boot_loader_starts_this_release_on_trial,
+        sys.exit(steps.run([a_released_bios_boot_loader_starts_this_release_on_trial,
                             its_encrypted_volumes_have_their_files,
                             overheating_stops_the_pods_of_the_upgraded_node], machine))
     finally:

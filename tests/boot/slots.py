@@ -1,6 +1,7 @@
 """A/B upgrades of one guest, driven through spec.release of its NodeMachine. slots_test.py, slots_long.py and
 bios_long.py choose among these steps; each can follow any other."""
 
+import functools
 import itertools
 import json
 import os
@@ -41,6 +42,10 @@ class Node(Pc):
         self.disk = self.flash("node1", 1024, self.releases.config() +
                                f'registries:\n  - host: "{self.registry}"\n    plain_http: true\n')
         self.devices, self.bios = "", False
+
+    @functools.cached_property
+    def reader(self) -> UpgradeGuide:
+        return UpgradeGuide(str(self.dir / "guide"), str(self.kubeconfig().absolute()))
 
     def power_on(self) -> None:
         """With the firmware's variables erased."""
@@ -185,19 +190,27 @@ def rollback(n: Node) -> None:
     n.runs(old, other=(new, "Good"))
 
 
-def guide(n: Node) -> None:
-    """the manual's Upgrade objects install an uploaded release on a cordoned node, and roll it back by hand"""
-    old, new, reader = n.status()["version"], next(n.versions), UpgradeGuide(str(n.dir / "guide"), str(n.kubeconfig().absolute()))
+def upgrade_by_the_guide(n: Node) -> None:
+    """the manual's Upgrade object installs an uploaded release on a cordoned node"""
+    old, new = n.status()["version"], next(n.versions)
     n.send(n.releases.make(new, drivers=False))
     position = len(n.console())
-    reader.upgrade(new)
+    n.reader.upgrade(new)
     n.wait("this release is on trial", after=position)
+    assert n.not_counted not in n.console(), "the boot loader has not counted the boot"
     n.runs(new, other=(old, "Good"))
     n.has_no_release_image()
-    reader.roll_back(old)
+    assert n.get("nodes")["spec"]["unschedulable"]
+
+
+def guide(n: Node) -> None:
+    """the manual's Upgrade objects install an uploaded release on a cordoned node, and roll it back by hand"""
+    upgrade_by_the_guide(n)
+    (new, _), (old, _) = n.slots()["booted"], n.slots()["other"]
+    n.reader.roll_back(old)
     n.runs(old, other=(new, "Good"))
     assert n.get("nodes")["spec"]["unschedulable"]
-    reader.check_all_run()
+    n.reader.check_all_run()
 
 
 def rolls_back(n: Node, fault: str, reason: str, **more: Any) -> None:

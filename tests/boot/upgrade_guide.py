@@ -1,4 +1,4 @@
-"""docs/operate/upgrade.md, followed on a running cluster: the guest of slots_test.py."""
+"""docs/operate/upgrade.md, followed on a running cluster: the guest of slots.py."""
 
 import sys
 from pathlib import Path

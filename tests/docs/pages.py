@@ -19,12 +19,11 @@ KEELSON = os.path.abspath(os.environ.get("KEELSON", BUILD / "keelson"))  # a tes
 
 TOUR, GUIDES, OPERATIONS = "tests/docs/tour_test.py", "tests/docs/guides_test.py", "tests/cluster/machine/operations_test.py"
 LOGS, RESCUE = "tests/cluster/machine/node_logs_test.py", "tests/cluster/machine/rescue_test.py"
-RESCUE_BOOT, QEMU_GUIDES = "tests/boot/rescue_steps.py", "tests/docs/qemu_test.py"
+RESCUE_BOOT = "tests/boot/rescue_steps.py"
 DEV_CLUSTER = "tests/docs/dev_cluster_test.py"
 # A block's test is that of "PAGE#HEADING#INDEX", else of "PAGE#HEADING", else of "PAGE".
 RUN_BY = {
     "README.md": TOUR,
-    "README.md#Install on a machine": QEMU_GUIDES,
     "docs/develop/envtest.md": "tests/cluster/api/envtest_test.py",
     "docs/develop/dev-cluster.md": DEV_CLUSTER,
     "docs/develop/container.md": "tests/oci/container_image_long.py",
@@ -33,7 +32,7 @@ RUN_BY = {
     "docs/install/download.md": "tests/boot/release_long.py",
     "docs/install/guest-agent.md": "tests/boot/guest_agent_long.py",
     "docs/install/high-availability.md": GUIDES,
-    "docs/install/installer.md": "tests/boot/installer_test.py",
+    "docs/install/installer.md": "tests/boot/usb_installer_long.py",
     "docs/install/iso.md": "tests/boot/iso_long.py",
     "docs/install/network-boot.md": "tests/boot/netboot_long.py",
     "docs/install/nocloud.md": "tests/boot/nocloud_test.py",
@@ -41,13 +40,13 @@ RUN_BY = {
     "docs/install/setup-page.md": "tests/boot/installer_test.py",
     "docs/install/qemu.md": TOUR,
     "docs/networking/https.md": GUIDES,
-    "docs/networking/https.md#3. Send a request#1": QEMU_GUIDES,
+    "docs/networking/https.md#3. Send a request#1": TOUR,
     "docs/networking/pod-network.md": GUIDES,
     "docs/operate/access.md": "tests/cluster/access/credentials_test.py",
     "docs/operate/address-changes.md": "tests/cluster/node/addresses_test.py",
     "docs/operate/backup-restore.md": GUIDES,
-    "docs/operate/backup-restore.md#In QEMU": QEMU_GUIDES,
-    "docs/operate/backup-restore.md#Take a backup#1": QEMU_GUIDES,
+    "docs/operate/backup-restore.md#In QEMU": TOUR,
+    "docs/operate/backup-restore.md#Take a backup#1": TOUR,
     **{f"docs/operate/backup-restore.md#{h}": "tests/cluster/store/in_place_test.py" for h in ("Restore in place", "Without the API")},
     "docs/operate/backup-s3.md": "tests/cluster/store/backup_s3_test.py",
     "docs/storage/volume-backups.md": "tests/cluster/store/volume_backup_long.py",
@@ -87,12 +86,12 @@ RUN_BY = {
     "docs/operate/rescue.md#Unlock the disk": "tests/cluster/machine/encryption_test.py",
     "docs/operate/service-account-tokens.md": "tests/cluster/access/signing_keys_test.py",
     "docs/operate/troubleshooting.md": OPERATIONS,
-    "docs/operate/troubleshooting.md#Read a node's log": QEMU_GUIDES,
+    "docs/operate/troubleshooting.md#Read a node's log": TOUR,
     "docs/security/audit.md": "tests/cluster/access/audit_delivery_test.py",
     "docs/security/encryption-at-rest.md": "tests/cluster/machine/stolen_disk_long.py",
     **{f"docs/security/encryption-at-rest.md#{h}": "tests/cluster/machine/encryption_test.py"
        for h in ("Check a node", "Set or change the passphrase", "If the TPM is missing or cleared")},
-    "docs/security/encryption-at-rest.md#Remove secrets from the boot partition": "tests/boot/first_light_test.py",
+    "docs/security/encryption-at-rest.md#Remove secrets from the boot partition": "tests/boot/containers/disk_secrets.py",
     "docs/security/encryption-at-rest.md#Rotate the store key": OPERATIONS,
     "docs/security/secure-boot.md": "tests/boot/secure_boot_long.py",
     "docs/security/shared-cluster.md": "tests/cluster/access/shared_cluster_test.py",

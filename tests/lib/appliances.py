@@ -1,14 +1,16 @@
-"""Appliances in QEMU, whose NICs are taps at the bridge of hosts.py. They have the methods of Bed, and cut and heal."""
+"""Appliances in QEMU, whose NICs are taps at the bridge of hosts.py. They have the methods of Bed, and cut, heal and wipe."""
 
+import functools
 import os
 import re
 import subprocess
+from pathlib import Path
 
 import cluster
 import emulation
 import hosts
 from beds import FIRST
-from waiting import until
+from waiting import DEADLINE, until
 
 BOOT_SECONDS = 150
 
@@ -16,6 +18,11 @@ BOOT_SECONDS = 150
 class Appliances(hosts.Hosts):
     memory_mb = 768
     disk_bytes = 2 << 30
+    power_loss = False  # kill() loses writes that were not flushed, as POWER_LOSS_SEED decides at the start
+
+    @functools.cached_property
+    def disk_servers(self) -> dict[str, "subprocess.Popen[bytes]"]:
+        return {}
 
     def lay_cables(self) -> None:
         for words in ("link set lo up", f"link add {hosts.BRIDGE} up type bridge", f"addr add {hosts.NETWORK}.1/24 dev {hosts.BRIDGE}"):
@@ -40,17 +47,48 @@ class Appliances(hosts.Hosts):
         first = self.host("node1")
         os.makedirs(first.dir)
         self.keelson("config", "new", "--name", first.name, "--endpoint", first.api, "--out", first.data)
-        with open(os.path.join(first.data, "keelson.yaml")) as f:
-            founder = "".join(line for line in f if not line.startswith("name:"))
         for h in self.hosts.values():
-            self.configure(h, founder if h is first else self.join_text(h.name))
-            subprocess.run(["cp", "--sparse=always", f"{cluster.BUILD}/keelson.img", f"{h.dir}/disk.img"], check=True)
-            os.truncate(f"{h.dir}/disk.img", self.disk_bytes)
-            self.start(h.name, wait=False)
-        self.wait_ready("node1", BOOT_SECONDS)
-        self.admit(self.token)
+            self.flash(h, self.founder_text() if h is first else self.joiner_text(h.name))
+            self.start(h.name, wait=h is first)
+            if h is first:  # a join that comes too early is repeated only after a pause
+                self.admit(self.token)
         for name in self.hosts:
             self.wait_ready(name, BOOT_SECONDS)
+
+    def founder_text(self) -> str:
+        with open(os.path.join(self.host("node1").data, "keelson.yaml")) as f:
+            return "".join(line for line in f if not line.startswith("name:"))
+
+    def joiner_text(self, name: str) -> str:
+        return (f"endpoint: {self.host('node1').api}\n" if name in self.controls else "") + self.join_text(name)
+
+    def flash(self, h: hosts.Host, text: str) -> None:
+        self.configure(h, text)
+        image = os.environ.get("DISK_IMAGE", f"{cluster.BUILD}/keelson.img")  # as in qemu/cluster
+        subprocess.run(["cp", "--sparse=always", image, f"{h.dir}/disk.img"], check=True)
+        os.truncate(f"{h.dir}/disk.img", self.disk_bytes)
+
+    def wipe(self, name: str) -> None:
+        """A blank disk, for a node that is off. It will join the others."""
+        h = self.host(name)
+        if h.running:
+            raise RuntimeError(f"{name} is running")
+        self.flash(h, self.joiner_text(name))
+
+    def serve_disk(self, h: hosts.Host) -> str:
+        """Returns where QEMU finds it. The server ends with its QEMU."""
+        socket = Path(h.dir, "disk")
+        socket.unlink(missing_ok=True)
+        self.disk_servers[h.name] = subprocess.Popen(
+            [Path(cluster.TOP, "qemu/disk"), f"{h.dir}/disk.img", socket, os.environ["POWER_LOSS_SEED"]],
+            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, preexec_fn=hosts.die_with_parent)
+        until(socket.exists, what="qemu/disk to listen")
+        return f"nbd+unix:///?socket={socket}"
+
+    def settle_disk(self, name: str) -> None:
+        if server := self.disk_servers.pop(name, None):
+            for line in server.communicate(timeout=DEADLINE)[0].decode().splitlines():
+                print(f"# {name}: {line}", flush=True)
 
     def keelson(self, *words: str) -> None:
         subprocess.run([self.binary, *words], check=True, stdout=subprocess.DEVNULL)
@@ -58,14 +96,15 @@ class Appliances(hosts.Hosts):
     def start(self, name: str = FIRST, wait: bool = True) -> None:
         h = self.host(name)
         self.keelson("config", "put", "--image", f"{h.dir}/disk.img", h.config)
+        disk = self.serve_disk(h) if self.power_loss else f"{h.dir}/disk.img,cache=unsafe"
         card = f"mac=52:54:00:4b:00:0{name[-1]},host_mtu={self.nic_mtu(name)}"
         boot = f"""top=$1; . "$top/qemu/lib.sh"; load_arch node1; exec qemu-system-x86_64 $(guest_like tcg) -m {self.memory_mb} -serial stdio \
             -qmp "unix:{h.dir}/qmp,server=on,wait=off" \
-            -drive "file=$2,format=raw,if=virtio,cache=unsafe" -device virtio-rng-pci \
+            -drive "file=$2,format=raw,if=virtio" -device virtio-rng-pci \
             -netdev tap,id=net0,ifname={h.link},script=no,downscript=no -device virtio-net-pci,netdev=net0,{card},romfile= \
             -kernel "{emulation.kernel()}" -initrd "{emulation.initramfs()}" -append "$(cat "$build/cmdline") $APPEND sysctl.kernel.printk=7" """
         with open(h.log, "a") as log:
-            h.process = subprocess.Popen(["sh", "-c", boot, "boot", cluster.TOP, f"{h.dir}/disk.img"], stdin=subprocess.DEVNULL,
+            h.process = subprocess.Popen(["sh", "-c", boot, "boot", cluster.TOP, disk], stdin=subprocess.DEVNULL,
                                          stdout=log, stderr=log, preexec_fn=hosts.die_with_parent)
         if wait:
             self.wait_ready(name, BOOT_SECONDS)
@@ -80,8 +119,10 @@ class Appliances(hosts.Hosts):
         until(this_boot, lambda log: "boot: Ready" in log, seconds)  # the API is ready before the button has its driver
         cluster.press_power_button(f"{self.host(name).dir}/qmp")
         self.host(name).process.wait(seconds)
+        self.settle_disk(name)
 
     def kill(self, name: str = FIRST) -> None:
         self.close_shells()
         self.host(name).process.kill()
         self.host(name).process.wait()
+        self.settle_disk(name)

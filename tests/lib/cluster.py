@@ -144,6 +144,10 @@ class Cluster(Bed):
     def is_running(self, node=FIRST):
         return os.path.exists(os.path.join(self.dir, node, "pid"))
 
+    def wipe(self, node, backup=""):
+        """A blank disk, for a node that is off. It will join the others, or found a cluster from the backup file."""
+        self.tool("wipe", node, *[backup] * bool(backup))
+
     def status(self):
         """State by node, and the pairs that are cut as "A>B"."""
         *lines, last = self.tool("status").splitlines()[1:]
@@ -200,6 +204,8 @@ class Cluster(Bed):
             return int(f.readline().split("=")[1])
 
     def reach(self, port, node=FIRST):
+        if port == 6443:
+            return f"127.0.0.1:{self.api_port(node)}"
         with open(os.path.join(self.dir, node, "ports")) as f:
             forwarded = re.search(rf"(\d+):{port}\b", f.read())
         return f"127.0.0.1:{forwarded[1]}" if forwarded else super().reach(port, node)

@@ -1,5 +1,5 @@
 """What a user of Kubernetes does first, with kubectl, on any bed that runs pods. tests/cluster/pods/everyday_test.py runs
-all of it on a host, and tests/boot/everyday_long.py on a guest. tests/boot/first_light_test.py has the steps that
+all of it on a host, and tests/boot/everyday_long.py on a guest. tests/docs/tour_test.py has the steps that
 depend on the appliance's kernel."""
 
 import re

@@ -1,5 +1,5 @@
 """The one list of checks of the network, each by its effect on packets. tests/cluster/node/network_test.py
-runs it on hosts made of namespaces, tests/boot/network_test.py on appliances. Both need root, and take
+runs it on hosts made of namespaces, tests/boot/network_long.py on appliances. Both need root, and take
 the names of modules to run only those.
 
 A module has STEPS, a list of (sentence, function of the testbed). It may have PROGRAMS, which go into the
@@ -10,6 +10,7 @@ host and fails on an appliance."""
 import importlib
 import sys
 import time
+from types import ModuleType
 from typing import Callable
 
 import hosts
@@ -36,6 +37,15 @@ MODULES = [
     "leased",  # and node3 no IPv6 address
     "balancers",  # last: it kills a node
 ]
+
+
+def configure(h: Testbed, *modules: ModuleType) -> set[str]:
+    """Returns the programs for start()."""
+    for node, settings in h.settings.items():
+        settings["pods"] = {"ipv6_range": "fd00:244::/56"}
+        for m in modules:
+            merge(settings, m.settings(node) if hasattr(m, "settings") else {})
+    return {name for m in modules for name in getattr(m, "PROGRAMS", ())}
 
 
 def start(h: Testbed, programs: set[str]) -> None:
@@ -67,17 +77,12 @@ def passes(h: Testbed, name: str, step: Callable[[Testbed], None]) -> bool:
     return good
 
 
-def main(testbed: type[Testbed], default: list[str] = MODULES) -> int:
+def main(testbed: type[Testbed]) -> int:
     hosts.enter_namespace()
-    modules = [importlib.import_module(name) for name in sys.argv[1:] or default]
-    programs = {name for m in modules for name in getattr(m, "PROGRAMS", ())}
+    modules = [importlib.import_module(name) for name in sys.argv[1:] or MODULES]
     h, good = testbed(), False
-    for node, settings in h.settings.items():
-        settings["pods"] = {"ipv6_range": "fd00:244::/56"}
-        for m in modules:
-            merge(settings, m.settings(node) if hasattr(m, "settings") else {})
     try:
-        good = passes(h, "three nodes on two links run a pod each", lambda h: start(h, programs))
+        good = passes(h, "three nodes on two links run a pod each", lambda h: start(h, configure(h, *modules)))
         for m in modules if good else ():
             if m is not modules[0]:
                 tidy(h)

@@ -251,18 +251,25 @@ def others_remove(h: Testbed) -> None:
     meet(h, "b", "a", "c")
 
 
-STEPS = [
+MEET = [
     ("pods meet by both families, with a tunnel and its MTU only across the router", pods_meet),
     ("two more pods pass a connection on", start_echo),
-    ("a connection outlasts the change to the UDP tunnel, with no second of silence", partial(change_to, "udp")),
-    ("and the death of node, runtime, dns and tunnel", roles_die),
-    ("and the change to IPIP", partial(change_to, "ipip")),
+]
+KERNEL_TUNNELS = [  # a host's kernel need not have them
+    ("a connection outlasts the change to IPIP", partial(change_to, "ipip")),
     ("and the change to GRE", partial(change_to, "gre")),
     ("and the change to WireGuard", partial(change_to, "wireguard")),
     ("and the turning of all keys at once", keys_turn),
     ("no node has seen a change by another program so far", nothing_is_restored),
     ("WireGuard peers that another program removes or changes come back", peers_return),
+]
+BACK = ("and switching back, which leaves nothing behind", back_to_auto)
+STEPS = [
+    *MEET,
+    ("a connection outlasts the change to the UDP tunnel, with no second of silence", partial(change_to, "udp")),
+    ("and the death of node, runtime, dns and tunnel", roles_die),
+    *KERNEL_TUNNELS,
     ("a connection outlasts the change to VXLAN everywhere", partial(change_to, "vxlan")),
-    ("and switching back, which leaves nothing behind", back_to_auto),
+    BACK,
     ("routes and tunnels that others remove come back", others_remove),
 ]

@@ -3,8 +3,8 @@
     node1 .11 --+-- 10.92.0.0/24, fd00:92::/64 -- .1 the test .1 -- 10.93.0.0/24, fd00:93::/64 -- .13 node3
     node2 .12 --+
 
-The test itself is the router, which knows nothing of pods, and the world outside. node1 is the control
-plane. The pods a, b and c serve on node1, node2 and node3."""
+The test itself is the router, which knows nothing of pods, and the world outside. By default, node1 is the
+only control plane. The pods a, b and c serve on node1, node2 and node3."""
 
 import json
 import subprocess
@@ -60,8 +60,8 @@ class Testbed(hosts.Hosts):
 
     appliance = False  # whose kernel has WireGuard, IPIP, GRE, ipvlan and IPVS; a host's need not
 
-    def __init__(self) -> None:
-        super().__init__(3, control=1)
+    def __init__(self, control: int = 1, config: str = "") -> None:
+        super().__init__(3, control=control, config=config)
         self.host("node3").address = f"{FAR}.13"
         self.settings: dict[str, Object] = {name: {} for name in self.hosts}  # keelson.yaml
         self.ips: dict[str, str] = {}  # of pods and services by name; IPv6 by name and "6"

@@ -86,6 +86,8 @@ def main():
     compiler = "gcc " + subprocess.check_output(["gcc", "-dumpversion"], text=True).strip()
     heading, *lines = BUDGETS.read_text().splitlines()
     budgets = {(c, name): int(budget) for c, name, budget in (line.split("\t") for line in lines)}
+    if "--write" in sys.argv:
+        os.environ["EXHAUSTIVE"] = "1"
     counts = measure(operations)
     expected = set(operations or (name for _, name in budgets))
     assert counts and expected <= set(counts), f"not measured: {expected - set(counts)}"

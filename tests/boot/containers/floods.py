@@ -77,13 +77,15 @@ def configure(g: Guest) -> None:
 
 
 def bad_layers(g: Guest) -> None:
-    g.apply(*(g.pod(name, container={"image": f"{LIAR}/{name}:1"}) for name in LIES))
-    for name, words in LIES.items():
+    names = list(LIES) if mischief.EXHAUSTIVE else ["bomb", "sparse"]  # tests/oci/pull_test has the others
+    g.apply(*(g.pod(name, container={"image": f"{LIAR}/{name}:1"}) for name in names))
+    for name in names:
         said = g.wait_status(name, "ErrImagePull")["containerStatuses"][0]["state"]["waiting"]["message"]
-        expect(words in said, said)
-    g.delete(*LIES)
+        expect(LIES[name] in said, said)
+    g.delete(*names)
     until(lambda: g.host(f"find /host/state/images -type f | grep -E '/({'|'.join(LIES)})$'; true"), lambda left: not left)
-    g.apply(g.pod("stall", volume={"image": {"reference": f"{LIAR}/stall:1"}}))  # for the last step: it takes 30 s
+    if mischief.EXHAUSTIVE:
+        g.apply(g.pod("stall", volume={"image": {"reference": f"{LIAR}/stall:1"}}))  # for the last step: it takes 30 s
 
 
 def forks(g: Guest) -> None:
@@ -160,8 +162,9 @@ def stall(g: Guest) -> None:
     g.delete("stall")
 
 
-STEPS = [("layers of a wrong digest or size, redirected for ever, cut short or gigantic are refused", bad_layers),
+STEPS = [("layers that are not what their manifest says are refused", bad_layers),
          ("a fork bomb stops at the pod's limit, and a storm of orphans is reaped", forks),
-         ("out of descriptors, API and kubelet neither spin nor die", descriptors),
-         ("endless output to clients that do not read is not piled up", deaf_clients),
-         ("a layer that stalls is fetched again", stall)]
+         ("out of descriptors, API and kubelet neither spin nor die", descriptors)]
+if mischief.EXHAUSTIVE:  # tests/cluster/node/streams_test.py and tests/oci/pull_test have these on a host
+    STEPS += [("endless output to clients that do not read is not piled up", deaf_clients),
+              ("a layer that stalls is fetched again", stall)]

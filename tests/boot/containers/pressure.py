@@ -76,7 +76,7 @@ def bombs(g: Guest) -> None:
         return free - size * 3 // 100
     g.host(f"fallocate -l {spare() - (12 << 10)}k /host/state/ballast")
     try:
-        for name in floods.FILLERS:
+        for name in floods.FILLERS if mischief.EXHAUSTIVE else ["zeros"]:
             g.apply(g.pod(name, container={"image": f"{floods.LIAR}/{name}:1"}, priorityClassName="system-cluster-critical"))
             g.wait_status(name, "would leave less than 3 % of the disk's space")
             g.delete(name)
@@ -86,9 +86,10 @@ def bombs(g: Guest) -> None:
     until(lambda: g.get("node", "node1")["spec"].get("taints"), lambda taints: not taints)
 
 
+CRASHES = "killed at a mount, netlink or cgroup step, the runtime goes on and leaves nothing", crashes
 STEPS = [("an image is pulled and mounted as a volume", image_volume),
          ("short of process ids, the pod with the most is evicted", process_ids),
          ("short of disk, unused images go, then the pod that filled it", disk),
          ("short of memory, the pod beyond its request is evicted or killed, and never a role", memory),
-         ("killed at a mount, netlink or cgroup step, the runtime goes on and leaves nothing", crashes),
+         *([CRASHES] if mischief.EXHAUSTIVE else []),  # tests/cluster/pods/hardship_test.py has a sample on a host
          ("layers that fill the disk stop at the store's reserve, and are removed", bombs)]

@@ -364,5 +364,6 @@ pods: set[int] = set()
 passed_seconds: list[float] = []
 STEPS = [up, validation, guide, precedence, control_planes, secrets, pod_traffic, blocked_tunnel, strict_policies,
          workloads, refused, boots_without_the_api, later_node, undo]
-chosen = [step for step in STEPS if step is up or step.__name__ in sys.argv[1:] or len(sys.argv) == 1]
+LONG = [blocked_tunnel, strict_policies]  # more variants of the trial's probe, for configuration_long.sh
+chosen = [step for step in STEPS if step is up or step.__name__ in sys.argv[1:] or len(sys.argv) == 1 and step not in LONG]
 sys.exit(hosts.run(h, [(step.__doc__, lambda _, step=step: step()) for step in chosen]))

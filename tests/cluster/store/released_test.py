@@ -470,6 +470,12 @@ RELEASES: dict[str, list[Step]] = {
 LAST: dict[str, list[Step]] = {"0.4.0": [after_a_lost_disk_its_backup_and_repository_bring_the_volume_back]}
 
 
+def is_in_sample(release: str, step: Step) -> bool:
+    """Without EXHAUSTIVE, the backups of the releases between the first and the last are restored in only one way."""
+    return (bool(os.environ.get("EXHAUSTIVE")) or release not in list(RELEASES)[1:-1] or
+            step not in (both_backups_are_restored, both_backups_are_restored_in_place))
+
+
 def named(release: str, step: Step) -> tuple[str, Step]:
     def on_release(c: Node) -> None:
         c.release = release
@@ -484,4 +490,5 @@ if __name__ == "__main__":
     with cleanup:
         run(node, [("write", write)] if sys.argv[1:2] == ["--write"] else [
             named(release, step) for release, own in RELEASES.items()
-            for step in (*COMMON, *own, both_backups_are_restored_in_place, the_pod_is_removed, *LAST.get(release, []))])
+            for step in (*COMMON, *own, both_backups_are_restored_in_place, the_pod_is_removed, *LAST.get(release, []))
+            if is_in_sample(release, step)])

@@ -1,11 +1,12 @@
 /*
  * Sweeps the scenarios with faults. See sim.h.
  *
- *   boot_sim [case=SCENARIO[:POINT:FAULT]] [quick=1] [seed=N] [trace=1]
+ *   boot_sim [case=SCENARIO[:POINT:FAULT]] [quick=1] [stride=N] [seed=N] [trace=1]
  *
  * The seed decides how long each step takes, and what a torn write keeps. With quick=1, the
  * variants run only without a fault, a case with a fault omits its last boot, a series of writes
- * hangs only at its end, and in a series of reads only every second one fails.
+ * hangs only at its end, and in a series of reads only every second one fails. With stride=N,
+ * only every Nth point has faults, and the seed decides which.
  */
 #include <errno.h>
 #include <linux/filter.h>
@@ -27,6 +28,7 @@ struct world world;
 struct machine machine;
 const struct scenario *scenario;
 bool quick;
+static int stride = 1;
 
 static const char *const fault_names[FAULT_COUNT] = {"none",    "power-cut", "torn",   "reordered",
                                                      "failure", "hang",      "freeze", "dead-disk"};
@@ -201,6 +203,8 @@ static bool applies(enum fault fault, int point, int points)
 {
     const bool precedes_write = point < points && plan.points[point].kind == POINT_WRITE &&
                                 plan.points[point + 1].kind >= POINT_WRITE;
+    if ((point + plan.seed) % stride)
+        return false;
     /* A power cut loses this write anyway, so the one at the next point covers it. */
     if (precedes_write && (fault == FAULT_POWER_CUT || (fault == FAULT_HANG && quick)))
         return false;
@@ -289,8 +293,11 @@ int main(int argc, char **argv)
             sim.trace = atoi(value);
         else if (value && cstr_eq(key, "quick"))
             quick = atoi(value);
+        else if (value && cstr_eq(key, "stride") && atoi(value) > 0)
+            stride = atoi(value);
         else
-            return printf("not ok %s: expected case=, seed=, trace= or quick=\n", key) != 0;
+            return printf("not ok %s: expected case=, seed=, trace=, quick= or stride=\n", key) !=
+                   0;
     }
     printf("# seed %d\n", plan.seed);
     fflush(stdout); /* its first write makes an ioctl */

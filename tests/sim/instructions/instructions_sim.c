@@ -5,6 +5,7 @@
  *   instructions_sim PROGRAM [OPERATION...] [trace=1]
  */
 #include <stdio.h>
+#include <stdlib.h>
 #include <valgrind/callgrind.h>
 
 #include "lib/codec/condition.h"
@@ -17,7 +18,8 @@
 #define WATCHED     "/api/v1/namespaces/kube-public/configmaps"
 
 enum { NODE = 0, CLIENTS = 32, OBJECTS = 300, DATA_BYTES = 1000, WATCHERS = 30, PATIENCE_S = 60 };
-enum { SAMPLES = 9 }; /* about one in five takes a tenth more */
+enum { SAMPLES = 9 };     /* about one in five takes a tenth more */
+enum { FEW_SAMPLES = 3 }; /* of an operation that hardly varies, without EXHAUSTIVE */
 
 struct operation {
     const char *name;
@@ -25,6 +27,7 @@ struct operation {
     unsigned times, clients;
     unsigned results; /* that each time counts for; 0: one */
     void (*prepare)(void);
+    bool varies;
 };
 
 static struct {
@@ -186,9 +189,10 @@ static const struct operation operations[] = {
     {"create", create_config_map, .times = 96, .clients = CLIENTS},
     {"get", get, .times = 96, .clients = CLIENTS, .prepare = create_objects},
     {"list-item", list, .times = 1, .clients = 1, OBJECTS, create_objects},
-    {"apply", apply, .times = 64, .clients = CLIENTS},
+    {"apply", apply, .times = 64, .clients = CLIENTS, .varies = true},
     {"create-pod", create_pod, .times = 64, .clients = CLIENTS},
-    {"watch-event", change_watched, .times = 4, .clients = 1, WATCHERS, open_watches},
+    {"watch-event", change_watched, .times = 4, .clients = 1, WATCHERS, open_watches,
+     .varies = true},
 };
 
 /* ---- measuring ---- */
@@ -213,11 +217,12 @@ static void repeat(const struct operation *o, unsigned times)
 
 static void measure(const struct operation *o)
 {
+    const int samples = o->varies || getenv("EXHAUSTIVE") ? SAMPLES : FEW_SAMPLES;
     if (o->prepare)
         o->prepare();
     repeat(o, 2 * o->clients); /* opens connections, and fills caches */
     CALLGRIND_START_INSTRUMENTATION;
-    for (int i = 0; i < SAMPLES; i++) {
+    for (int i = 0; i < samples; i++) {
         const char *title = sim_text("%s %u", o->name, o->times * (o->results ?: 1));
         CALLGRIND_ZERO_STATS;
         repeat(o, o->times);

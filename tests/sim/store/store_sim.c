@@ -8,7 +8,8 @@
  *
  *   store_sim [seed=N] [seeds=N] [nodes=N] [seconds=N] [storm=0-6] [links=0/1] [trace=1]
  *               [outage=N] [slowdown=N]
- * Without arguments it is a test: some fixed seeds; SEED and TRACE in the environment replay one.
+ * Without arguments it is a test: some fixed seeds, or more with EXHAUSTIVE in the environment;
+ * SEED and TRACE there replay one.
  */
 #include "sim.h"
 
@@ -318,7 +319,7 @@ static bool one_seed(uint64_t seed, const struct options *o)
     return ok;
 }
 
-enum { TEST_SECONDS = 60, FIXED_SEEDS = 12 };
+enum { TEST_SECONDS = 60, FIXED_SEEDS = 12, SAMPLE_SEEDS = 4 };
 
 static bool seeds(uint64_t first, uint64_t count, const struct options *o)
 {
@@ -334,16 +335,19 @@ static int as_test(void)
     struct options o = {0, TEST_SECONDS, -1, -1, getenv("TRACE") && *getenv("TRACE"), 0, 0};
     if (given && *given)
         return !seeds(strtoull(given, NULL, 10), 1, &o);
-    bool fixed = seeds(1, FIXED_SEEDS, &o);
+    const bool all = getenv("EXHAUSTIVE");
+    /* The last seeds include those that delay commands and responses. */
+    const uint64_t count = all ? FIXED_SEEDS : SAMPLE_SEEDS;
+    bool fixed = seeds(FIXED_SEEDS + 1 - count, count, &o);
     printf("%s 1 - fixed seeds: nothing acknowledged is lost and all replicas agree\n",
            fixed ? "ok" : "not ok");
     bool brief = true;
     for (enum outage outage = LEADER_KILLED; outage < OUTAGES_END; outage++)
-        brief &= seeds(outage, 2, &(struct options){.nodes = 3, .links = 1, .outage = outage});
+        brief &= seeds(outage, all ? 2 : 1, &(struct options){.nodes = 3, .links = 1, .outage = outage});
     printf("%s 2 - writes resume within 5 s of a member's failure\n", brief ? "ok" : "not ok");
     bool steady = true;
     for (enum slowdown slowdown = SLOW_DISKS; slowdown < SLOWDOWNS_END; slowdown++)
-        steady &= seeds(slowdown, slowdown < BURST ? 2 : 1, &(struct options){.nodes = 3, .links = slowdown != BACKLOG && slowdown != BURST, .slowdown = slowdown});
+        steady &= seeds(slowdown, all && slowdown < BURST ? 2 : 1, &(struct options){.nodes = 3, .links = slowdown != BACKLOG && slowdown != BURST, .slowdown = slowdown});
     printf("%s 3 - slow disks, slow links and long steps cause no election and no error\n", steady ? "ok" : "not ok");
     return !fixed || !brief || !steady;
 }

@@ -14,6 +14,7 @@
 
 #include "lib/base/mem.h"
 #include "sim_node.h"
+#include "tests/lib/sweep.h"
 
 enum { KEYS = 8, COMMANDS = 120, BATCH = 3, VALUE_PAD = 120 };
 
@@ -176,7 +177,7 @@ static void a_crash_at_any_operation_loses_nothing_acknowledged(void **state)
     (void)state;
     struct model m;
     model_make(&m);
-    for (uint64_t seed = 1; seed <= (sealed ? 1 : 3); seed++) {
+    for (uint64_t seed = 1; seed <= (sealed ? 1 : 3); seed += sweep_stride()) {
         bool died = true;
         uint64_t at = 1;
         for (; died; at++) {
@@ -198,7 +199,7 @@ static void a_second_crash_in_recovery_loses_nothing_either(void **state)
     (void)state;
     struct model m;
     model_make(&m);
-    for (uint64_t first = 5; first < 240; first += sealed ? 29 : 11) {
+    for (uint64_t first = 5; first < 240; first += (sealed ? 29 : 11) * sweep_stride()) {
         bool died = true;
         for (uint64_t at = 1; died; at++) {
             struct script s;
@@ -364,7 +365,7 @@ static void each_flipped_byte_is_refused_or_harmless(void **state)
     }
     for (size_t i = 0; i < files; i++) {
         bool log = strncmp(sim_disk_file_name(s.disk, i), "log-", 4) == 0;
-        for (size_t at = 0; at < sizes[i]; at++) {
+        for (size_t at = 0; at < sizes[i]; at += sweep_stride()) {
             bool keys = strcmp(sim_disk_file_name(s.disk, i), "keys") == 0;
             bool gap = log ? at >= 64 && at < 4096 - 64 : keys && at % (16 * 1024) > 1024;
             if (gap && at % 97 != 0) /* between header and frames nothing is read */
@@ -387,7 +388,7 @@ static void each_flipped_byte_is_refused_or_harmless(void **state)
         }
     }
     print_message("%d of %d flips refused, the others harmless\n", refused, trials);
-    assert_true(refused > 1000);
+    assert_true(refused * (int)sweep_stride() > 1000);
     for (size_t i = 0; i < files; i++)
         free(saved[i]);
     script_done(&s);

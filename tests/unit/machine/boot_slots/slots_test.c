@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "machine/boot_slots/slots_int.h"
+#include "tests/lib/sweep.h"
 #include "tests/unit/machine/boot_slots/machine.h"
 
 struct change {
@@ -139,17 +140,19 @@ static bool run_history(int change_to_cut, int boot, uint64_t nth, enum platform
 
 static void a_power_cut_at_any_write_boots_the_old_or_the_new(void **state)
 {
+    const unsigned stride = sweep_stride();
     unsigned cuts = 0;
     (void)state;
     for (enum platform platform = TWO_VOLUMES; platform <= ONE_VOLUME; platform++)
         for (int i = 0; i < CHANGES - 1; i++)
             for (int boot = 0; boot < 3; boot++)
-                for (uint64_t nth = 1; run_history(i, boot, nth, platform); nth++)
+                for (uint64_t nth = 1 + (unsigned)(i + (int)platform) % stride;
+                     run_history(i, boot, nth, platform); nth += stride)
                     cuts++;
-    for (uint64_t nth = 1; run_history(3, 0, nth, SMALL_ESP); nth++) /* replaces a split image */
-        cuts++;
+    for (uint64_t nth = 1; run_history(3, 0, nth, SMALL_ESP); nth += stride)
+        cuts++; /* replaces a split image */
     print_message("%u power cuts\n", cuts);
-    assert_true(cuts > 400);
+    assert_true(cuts * stride > 400);
 }
 
 static void the_node_counts_the_boot_if_the_firmware_cannot(void **state)

@@ -13,6 +13,7 @@
 #include "machine/install/selection.h"
 #include "machine/install/volume.h"
 #include "memory_disk.h"
+#include "tests/lib/sweep.h"
 
 static struct installer_id id_of(const char *config)
 {
@@ -67,7 +68,7 @@ static void a_power_cut_leaves_the_disk_as_it_was_unfinished_or_complete(void **
     struct target_layout layout;
     (void)state;
     for (int kind = 0; kind < 4; kind++)
-        for (uint64_t nth = 1, cut = true; cut; nth++) {
+        for (uint64_t nth = 1, cut = true; cut; nth += kind ? sweep_stride() : 1) {
             struct memory_disk d;
             memory_disk_init(&d, 1024, kind & 1 ? 4096 : 512);
             if (kind & 2)

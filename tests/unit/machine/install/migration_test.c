@@ -14,6 +14,7 @@
 #include "machine/install/migration.h"
 #include "machine/install/volume.h"
 #include "memory_disk.h"
+#include "tests/lib/sweep.h"
 
 #define TRIAL "EFI/Linux/keelson-1-0.2.0+1.efi"
 
@@ -152,7 +153,7 @@ static void a_power_cut_boots_the_old_or_the_new_and_it_can_be_repeated(void **s
     static struct world w;
     (void)state;
     for (int again = 0; again < 2; again++)
-        for (uint64_t nth = 1, cut = true; cut; nth++) {
+        for (uint64_t nth = 1, cut = true; cut; nth += sweep_stride()) {
             setup(&w, 200, 200);
             if (again) {
                 assert_int_equal(migrate(&w), 0);

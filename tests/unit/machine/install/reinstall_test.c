@@ -10,6 +10,7 @@
 #include "machine/install/reinstall.h"
 #include "machine/install/volume.h"
 #include "memory_disk.h"
+#include "tests/lib/sweep.h"
 
 #define LOADER     "EFI/BOOT/BOOTX64.EFI"
 #define OLD_KERNEL "EFI/Linux/keelson-7-1.2.0.efi"
@@ -124,7 +125,8 @@ static void after_a_power_cut_it_boots_the_old_release_nothing_or_the_new_one(vo
 {
     (void)state;
     for (unsigned sector_bytes = 512; sector_bytes <= 4096; sector_bytes *= 8)
-        for (uint64_t nth = 1, cut = true; cut; nth += sector_bytes == 512 ? 1 : SAMPLE) {
+        for (uint64_t nth = 1, cut = true; cut;
+             nth += sector_bytes == 512 ? sweep_stride() : SAMPLE) {
             struct node n;
             node_init(&n, sector_bytes);
             n.d.cut_in = nth;

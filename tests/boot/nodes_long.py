@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 600
 # guests: 3
 """The verbs of qemu/cluster on three nodes of one network that know nothing of each other."""
 
