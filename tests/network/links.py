@@ -229,8 +229,8 @@ def peers_return(h: Testbed) -> None:
 
 def back_to_auto(h: Testbed) -> None:
     def change() -> None:
-        choose(h, "carrier-pigeon", "node2")
-        becomes(lambda: "must be auto, vxlan" in h.conditions("node", "node2"), True)
+        said = h.k("annotate", "--overwrite", "node", "node2", f"{NOTE}tunnel=carrier-pigeon", check=False)
+        expect("must be auto, vxlan" in said, said)
         h.k("annotate", "nodes", "--all", f"{NOTE}tunnel-")
         for node in h.hosts:
             becomes(lambda: h.on(node, "ip -o link | grep -o 'keelson-[a-z]*'"), "keelson-vxlan")
