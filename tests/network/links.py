@@ -229,8 +229,10 @@ def peers_return(h: Testbed) -> None:
 
 def back_to_auto(h: Testbed) -> None:
     def change() -> None:
-        said = h.k("annotate", "--overwrite", "node", "node2", f"{NOTE}tunnel=carrier-pigeon", check=False)
-        expect("must be auto, vxlan" in said, said)
+        unknown = "annotate", "--overwrite", "node", "node2", f"{NOTE}tunnel=carrier-pigeon"
+        expect("must be auto, vxlan" in (said := h.k(*unknown, check=False)), said)
+        h.k(*unknown, "--as=system:node:node2", "--as-group=system:nodes")  # a node gets only a warning
+        becomes(lambda: "must be auto, vxlan" in h.conditions("node", "node2"), True)
         h.k("annotate", "nodes", "--all", f"{NOTE}tunnel-")
         for node in h.hosts:
             becomes(lambda: h.on(node, "ip -o link | grep -o 'keelson-[a-z]*'"), "keelson-vxlan")
