@@ -19,10 +19,10 @@ from waiting import retry, until  # noqa: E402
 STORE = sys.argv[1] if sys.argv[1:] else sys.exit(max(subprocess.call([__file__, store]) != 0 for store in ("built-in", "etcd")))
 FROM = RELEASE if STORE == "built-in" else LAST_RELEASE
 OLD, NEW = str(release_build(FROM) / "keelson"), os.environ["KEELSON"]
-# What is in use at the start, once the control plane is upgraded, and in the end. With etcd, the format waits for workers.
+# What is in use at each stage. With etcd, the stored format also waits for workers.
 ALL = {"proxy CA", "packed routes", "typed trials"}
-STAGES: list[set[str]] = {"built-in": [set(), ALL - {"packed routes"}, ALL],
-                          "etcd": [ALL - {"typed trials"}, ALL - {"typed trials"}, ALL]}[STORE]
+AT_START = ALL - {"typed trials"} if STORE == "etcd" else set()
+WITH_OLD_WORKER = AT_START if STORE == "etcd" else ALL - {"packed routes"}
 
 
 def fetch(address: str) -> bytes:
@@ -75,19 +75,19 @@ def start(h: hosts.Hosts) -> None:
     ingress["metadata"]["annotations"] = {"nginx.ingress.kubernetes.io/whitelist-source-range": ",".join(f"10.{n}.0.0/16" for n in range(200))}
     h.api().apply(web, thing("Service", "web", spec={"selector": {"app": "web"}, "ports": [{"port": 80}]}), ingress)
     wait_ready(h, "web")
-    check(h, STAGES[0])
+    check(h, AT_START)
 
 
 def control_plane(h: hosts.Hosts) -> None:
     """the control plane is upgraded"""
     switch(h, "node1", NEW)
-    check(h, STAGES[1])
+    check(h, WITH_OLD_WORKER)
 
 
 def worker(h: hosts.Hosts) -> None:
     """the worker is upgraded"""
     switch(h, "node2", NEW)
-    check(h, STAGES[2])
+    check(h, ALL)
 
 
 class EtcdHosts(hosts.Hosts):
