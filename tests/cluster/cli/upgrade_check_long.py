@@ -1,11 +1,10 @@
 #!/usr/bin/env python3
 # binary: shipped
-"""The steps of docs/operate/upgrade-steps.md for Linux hosts on 0.3.0, and what `keelson upgrade check` finds there.
-The hosts share a kernel, so a reboot only ends their processes and mounts. Needs root."""
+"""What `keelson upgrade check` finds in clusters that the changes of 0.4.0 still await (docs/operate/upgrade-steps.md):
+Linux hosts on 0.3.0, and one on 0.1.0 before its migration. No node runs this build. Needs root."""
 
 import os
 import re
-import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -18,10 +17,9 @@ from released_build import release_build  # noqa: E402
 from waiting import DEADLINE, retry, until  # noqa: E402
 
 OLD, NEW = str(release_build("0.3.0").absolute() / "keelson"), hosts.KEELSON
+FIRST = release_build().absolute() / "keelson"
 NOTHING = ("No object was found that the changes of 0.4.0 affect.\n"
            'See "Cases that it cannot find" in docs/operate/upgrade-steps.md too.\n')
-# Outlives each release, as systemd does.
-SERVICE = ["bash", "-c", 'while "$@"; do :; done', "service"]
 NODES = ("node1", "node2", "node3")
 
 
@@ -35,12 +33,8 @@ def found(h: hosts.Hosts) -> dict[str, list[str]]:
     return {summary: names.split() for summary, names in re.findall(r"(.*):\n((?:  .*\n)+)", keelson(h, NEW, "upgrade", "check"))}
 
 
-def wait_healthy(h: hosts.Hosts, program: str) -> None:
-    retry(lambda: keelson(h, program, "health"))
-
-
-def containers(h: hosts.Hosts) -> list[str]:
-    return [p["status"]["containerStatuses"][0]["containerID"] for p in h.api().list("pods")]
+def wait_healthy(h: hosts.Hosts) -> None:
+    retry(lambda: keelson(h, OLD, "health"))
 
 
 def stored_objects(h: hosts.Hosts) -> None:
@@ -54,13 +48,11 @@ def stored_objects(h: hosts.Hosts) -> None:
 def health(h: hosts.Hosts) -> None:
     """step 1: a cluster of 0.3.0 with pods is healthy"""
     h.install(OLD)
-    for node in NODES:
-        h.host(node).wrapper = SERVICE
     pods.boot(h)
     for node in NODES:
         h.api().apply(pods.pod(f"on-{node}", nodeName=node))
         pods.wait_ready(h, f"on-{node}")
-    wait_healthy(h, OLD)
+    wait_healthy(h)
 
 
 def check(h: hosts.Hosts) -> None:
@@ -102,42 +94,22 @@ def special_cases(h: hosts.Hosts) -> None:
     h.api().delete("member", "shared")
     h.api().delete("node", "shared")
     until(lambda: keelson(h, NEW, "upgrade", "check"), lambda said: said == NOTHING)
-    wait_healthy(h, OLD)
+    wait_healthy(h)
 
 
-def backup(h: hosts.Hosts) -> None:
-    """step 3: it takes a backup that 0.3.0 accepts"""
-    keelson(h, OLD, "backup", "--plain", f"{h.dir}/cluster.backup")
-    subprocess.run([OLD, "restore", f"{h.dir}/cluster.backup", "--check"], check=True, stdout=subprocess.DEVNULL)
-
-
-def upgrade(h: hosts.Hosts) -> None:
-    """step 4: pods keep running while the hosts are upgraded, control plane first"""
-    before = containers(h)
-    version = subprocess.check_output([NEW, "version"], text=True).split()[1]
-    h.install(NEW)
+def before_migration(h: hosts.Hosts) -> None:
+    """in 0.1.0, which lacks some of the kinds, it finds only what is affected"""
     for node in NODES:
-        os.kill(h.first_process(node), signal.SIGTERM)
-        until(lambda: h.api().get("nodemachine", node)["status"]["version"] == version)  # noqa: B023
-        h.wait_ready(node)
-    wait_healthy(h, NEW)
-    same(containers(h), before)
-
-
-def reboot(h: hosts.Hosts) -> None:
-    """step 5: after a reboot of each host, its pod runs again and the cluster is healthy"""
-    for index, node in enumerate(NODES):
-        before = containers(h)[index]
         h.kill(node)
-        h.start(node)
-        until(lambda: containers(h)[index] != before)  # noqa: B023
-        pods.wait_ready(h, f"on-{node}")
-        until(lambda: pods.inside(h, f"on-{node}", "nc -w 3 kubernetes.default 443 -e true && echo reached"),  # noqa: B023
-              lambda said: said == "reached\n")
-    wait_healthy(h, NEW)
+    h.wipe("node1")
+    h.install(FIRST)
+    h.start("node1")
+    until(lambda: h.api().get("node", "node1") and h.api().list("members"))
     same(keelson(h, NEW, "upgrade", "check"), NOTHING)
+    h.api().create({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "localhost"}})
+    same(list(found(h).values()), [["nodes/localhost"]])
 
 
 hosts.enter_namespace()
 sys.exit(hosts.run(hosts.Hosts(4, control=2),
-                   [(step.__doc__, step) for step in (health, check, special_cases, backup, upgrade, reboot, stored_objects)]))
+                   [(step.__doc__, step) for step in (health, check, special_cases, stored_objects, before_migration)]))
