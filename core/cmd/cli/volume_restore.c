@@ -81,13 +81,15 @@ static int check_restored(struct session *s, void *ctx, struct err *err)
     return 1;
 }
 
-/* After a failure, pods get an old volume back. A new one has no data, so it stays held. */
-static int await(struct session *s, struct target *t, struct err *err)
+/* After a failure, pods get an old volume back. A new one has no data, so it stays held. So does
+ * one of --all: its pod may have others that are restored, and the next run must not repeat those.
+ */
+static int await(struct session *s, const struct restore *r, struct target *t, struct err *err)
 {
     const int rc = session_wait(s, 0, check_restored, t, err);
     struct err why = {0};
     if (rc == -E_GONE &&
-        (!t->has_volume || t->state == TARGET_RESUMED || delete_restore(s, t, &why) < 0))
+        (r->all || !t->has_volume || t->state == TARGET_RESUMED || delete_restore(s, t, &why) < 0))
         terminal_line(stderr,
                       "The restore is retried, and no new pod gets the claim, until you run: "
                       "kubectl delete volumerestore %s --namespace %s",
@@ -161,7 +163,7 @@ static int restore_one(struct session *s, struct restore *r, struct err *err)
             (void)!delete_restore(s, t, &ignored);
         return rc;
     }
-    if ((rc = await(s, t, err)) == 0)
+    if ((rc = await(s, r, t, err)) == 0)
         restore_show_undo(s, r);
     return rc;
 }
@@ -176,7 +178,7 @@ static int run_all(struct session *s, const struct restore *r, struct err *err)
         return rc;
     for (struct target *t = r->targets; t; t = t->next) {
         struct err why = {0};
-        if (t->state != TARGET_FAILED && t->state != TARGET_NO_BACKUP && await(s, t, &why) < 0)
+        if (t->state != TARGET_FAILED && t->state != TARGET_NO_BACKUP && await(s, r, t, &why) < 0)
             terminal_line(stderr, "%s", why.text);
     }
     restore_show_undo(s, r);

@@ -4,6 +4,7 @@
 #include "controlplane/api/kinds/node_selector_values.h"
 #include "controlplane/api/local.h"
 #include "kube/machine_api/cluster_switch.h"
+#include "kube/object_restore/object.h"
 #include "kube/volume/deleted_volumes.h"
 #include "kube/volume/storage.h"
 #include "kube/volume/volume_copy.h"
@@ -68,30 +69,32 @@ static const char *networks_rule(struct str rest)
 struct annotation {
     const char *key; /* NULL ends a list */
     const char *(*rule)(struct str value);
+    bool is_harmless; /* a bad value has always meant "off", so it only gets a warning */
 };
 
-static const struct annotation of_any_kind[] = {{OWN "trial-exempt", boolean_rule}, {0}};
-static const struct annotation of_pod[] = {{OWN "networks", networks_rule}, {0}};
-static const struct annotation of_claim[] = {{STORAGE_COPY_MODE, copy_mode_rule},
-                                             {STORAGE_MAX_PAUSE_SECONDS, pause_rule},
-                                             {STORAGE_ENCRYPTED, boolean_rule},
-                                             {STORAGE_SELECTED_NODE, names_dns1123_subdomain},
+static const struct annotation of_any_kind[] = {{OWN "trial-exempt", boolean_rule, true}, {0}};
+static const struct annotation of_pod[] = {{OWN "networks", networks_rule, false}, {0}};
+static const struct annotation of_claim[] = {{STORAGE_COPY_MODE, copy_mode_rule, false},
+                                             {STORAGE_MAX_PAUSE_SECONDS, pause_rule, false},
+                                             {STORAGE_ENCRYPTED, boolean_rule, false},
                                              {0}};
 static const struct annotation of_volume[] = {
-    {STORAGE_ENCRYPTED, boolean_rule}, {STORAGE_KEEP_DELETED, boolean_rule}, {0}};
-static const struct annotation of_service[] = {
-    {OWN "address-pool", names_dns1123_subdomain}, {OWN "metallb-annotations", boolean_rule}, {0}};
-static const struct annotation of_node[] = {{OWN "tunnel", tunnel_rule}, {0}};
-static const struct annotation of_namespace[] = {{SWITCH_CLASSLESS_INGRESS, switch_rule},
-                                                 {SWITCH_NODE_LOAD_BALANCERS, switch_rule},
-                                                 {SWITCH_OWNER_CHANGES, switch_rule},
+    {STORAGE_ENCRYPTED, boolean_rule, false}, {STORAGE_KEEP_DELETED, boolean_rule, true}, {0}};
+static const struct annotation of_service[] = {{OWN "address-pool", names_dns1123_subdomain, false},
+                                               {OWN "metallb-annotations", boolean_rule, true},
+                                               {0}};
+static const struct annotation of_node[] = {{OWN "tunnel", tunnel_rule, false}, {0}};
+static const struct annotation of_namespace[] = {{SWITCH_CLASSLESS_INGRESS, switch_rule, true},
+                                                 {SWITCH_NODE_LOAD_BALANCERS, switch_rule, true},
+                                                 {SWITCH_OWNER_CHANGES, switch_rule, true},
                                                  {0}};
 
 /* ---- where they are ---- */
 
 static bool is_copied(const struct write *w)
 {
-    if (api_local_sent(w->r) || user_in(&w->r->user, "system:nodes"))
+    if (api_local_sent(w->r) || user_in(&w->r->user, "system:nodes") ||
+        str_is(url_param(&w->r->url, "fieldManager"), RESTORE_MANAGER))
         return true;
     for (const struct json *owner = json_first(json_path(w->object, "metadata.ownerReferences"));
          owner && w->is_create; owner = owner->next)
@@ -112,8 +115,8 @@ static void check(struct write *w, const struct field *f, const struct json *obj
         if (!fault || json_equal(value, json_get(field_value_at(w->old, at), list->key)))
             continue;
         const struct field *member = FIELD_KEY(at, str_of(list->key));
-        if (is_copied(w))
-            request_warn(w->r, "%s has an invalid value", field_text(w->a, member));
+        if (list->is_harmless || is_copied(w))
+            request_warn(w->r, "%s has an invalid value: it %s", field_text(w->a, member), fault);
         else
             field_faults(&w->errors, member, json_str(value), fault);
     }

@@ -4,6 +4,7 @@
 #include "controlplane/store/backup/volume_jobs.h"
 #include "kube/volume/deleted_volumes.h"
 #include "kube/volume/volume_job_old_form.h"
+#include "lib/codec/condition.h"
 #include "lib/codec/names.h"
 
 #define CONTROLLER_USER "system:serviceaccount:kube-system:backup-controller"
@@ -24,15 +25,29 @@ static const struct json *volume_of(struct write *w, const struct json *spec)
     return load(w, "", "persistentvolumes", STR(""), json_path_str(claim, "spec.volumeName"));
 }
 
-static bool keep_first_name(void *ctx, struct store_value *v)
+struct ready_search {
+    struct write *w;
+    struct str node; /* stays as it is if none is ready */
+};
+
+static bool is_ready(struct write *w, struct str node)
 {
-    struct str ns;
-    object_key_split(store_value_key(v), false, &ns, ctx);
+    return condition_is_true(load(w, "", "nodes", STR(""), node), "Ready");
+}
+
+static bool keep_if_ready(void *ctx, struct store_value *v)
+{
+    struct ready_search *s = ctx;
+    struct str ns, name;
+    object_key_split(store_value_key(v), false, &ns, &name);
+    if (!is_ready(s->w, name))
+        return true;
+    s->node = arena_str(s->w->a, name);
     return false;
 }
 
-/* Without a volume: the node that has backed the source up, or else any, which can read a bucket.
- */
+/* Without a volume: the node that has backed the source up. If that is gone, or is down and the
+ * target is a bucket, any that is ready. */
 static struct str node_for_listing(struct write *w, const struct json *spec)
 {
     const struct json *restore = json_get(spec, "restore");
@@ -43,18 +58,18 @@ static struct str node_for_listing(struct write *w, const struct json *spec)
     const struct json *entry =
         volume_backup_entry(backup, ns.n ? ns : json_path_str(spec, "claim.namespace"),
                             name.n ? name : json_path_str(spec, "claim.name"));
-    struct str node = json_path_str(restore, "source.node");
+    const bool is_local = json_path_str(backup, "spec.volumes.disk").n ||
+                          json_path_str(backup, "spec.volumes.path").n;
+    struct ready_search s = {w, json_path_str(restore, "source.node")};
     struct store_snapshot *snapshot;
-    if (!node.n)
-        node = json_path_str(entry, "node");
-    if (!load(w, "", "nodes", STR(""), node) &&
-        store_snapshot_take(w->api->store, &snapshot) == 0) {
-        store_snapshot_range(snapshot, STR("/core/nodes/"), STR("/core/nodes0"), keep_first_name,
-                             &node);
-        node = arena_str(w->a, node);
-        store_snapshot_release(snapshot);
-    }
-    return node;
+    if (!s.node.n)
+        s.node = json_path_str(entry, "node");
+    if (is_ready(w, s.node) || (is_local && load(w, "", "nodes", STR(""), s.node)) ||
+        store_snapshot_take(w->api->store, &snapshot) < 0)
+        return s.node;
+    store_snapshot_range(snapshot, STR("/core/nodes/"), STR("/core/nodes0"), keep_if_ready, &s);
+    store_snapshot_release(snapshot);
+    return s.node;
 }
 
 static void prepare_create(struct write *w)

@@ -1,5 +1,6 @@
 /* Bad values of our annotations are refused, unless they were there before. */
 #include "../cases.h"
+#include "kube/object_restore/object.h"
 
 #define CORE   "/api/v1/namespaces/default/"
 #define CLAIMS CORE "persistentvolumeclaims"
@@ -32,14 +33,10 @@ static void bad_values_are_refused(void **state)
         ROW(CLAIMS, CLAIM, OWN "copy-mode", "", "Live"),
         ROW(CLAIMS, CLAIM, OWN "max-pause-seconds", "30", "31"),
         ROW(CLAIMS, CLAIM, OWN "encrypted", "true", "True"),
-        ROW(CLAIMS, CLAIM, "volume.kubernetes.io/selected-node", "node1", "a/b"),
         ROW(CORE "pods", POD, OWN "networks", "lan, storage=10.0.5.70", "lan=nowhere"),
         ROW(CORE "pods", POD, OWN "networks", "a,b,c,d,", "a,b,c,d,e"),
-        ROW(CORE "pods", POD, OWN "trial-exempt", "true", "yes"),
         ROW(CORE "services", SERVICE, OWN "address-pool", "lan", "no pool"),
-        ROW(CORE "services", SERVICE, OWN "metallb-annotations", "true", "1"),
         ROW("/api/v1/nodes", PLAIN, OWN "tunnel", "wireguard", "wg"),
-        ROW("/api/v1/namespaces", PLAIN, "keelson.dev/classless-ingress", "never", "off"),
         {SETS, SET(CLAIM(OWN "copy-mode", "live")), SET(CLAIM(OWN "copy-mode", "fast"))},
         {CORE "pods", SCRATCH("live"), SCRATCH("fast")},
     };
@@ -52,6 +49,21 @@ static void bad_values_are_refused(void **state)
         const struct answer *refusal = ask(f, "POST", path, rows[i][2]);
         expect(refusal, 422);
         assert_non_null(strstr(at(refusal, "message"), "metadata.annotations["));
+    }
+}
+
+static void what_an_earlier_release_ran_is_accepted_with_a_warning(void **state)
+{
+    static const char *const rows[][2] = {
+        {CORE "services", SERVICE(OWN "metallb-annotations", "1")},
+        {CORE "configmaps", PLAIN(OWN "trial-exempt", "True")},
+        {"/api/v1/namespaces", PLAIN("keelson.dev/classless-ingress", "off")},
+        {CLAIMS "?fieldManager=" RESTORE_MANAGER, CLAIM(OWN "copy-mode", "fast")},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        const struct answer *created = ask(*state, "POST", rows[i][0], rows[i][1]);
+        expect(created, 201);
+        assert_non_null(strstr(created->warning, "has an invalid value: it must be"));
     }
 }
 
@@ -84,6 +96,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup_boot, fixture_teardown)
     const struct CMUnitTest tests[] = {
         TEST(bad_values_are_refused),
+        TEST(what_an_earlier_release_ran_is_accepted_with_a_warning),
         TEST(a_value_from_a_stored_template_is_accepted_and_stays_updatable),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
