@@ -157,7 +157,7 @@ def flip_a_bit(path: Path) -> None:
     path.write_bytes(data)
 
 
-def is_found(m: Machine, remedy: str = "The next backup stores its data again", **part: Any) -> None:
+def is_found(m: Machine, remedy: str = "The next backup stores its data again", **part: int) -> None:
     result = m.step("verify", **part)
     assert result["damaged"] and remedy in result["warning"], result
 
@@ -201,7 +201,7 @@ def a_flipped_bit_in_a_bucket_is_reported_until_it_is_gone(top: Path) -> None:
         is_found(m, f"delete its object data/{pack.name[:2]}/{pack.name}", **ALL)
         is_found(m, pack.name)
         pack.unlink()
-    is_found(m, **ALL)
+    is_found(m, part=1, parts=1)
     is_healed(m)
     m.back_up("a")
     m.step("stop", lane="read")
