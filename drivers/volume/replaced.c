@@ -274,7 +274,7 @@ static int prepare_replace(struct action *x, struct err *err)
     if (rc < 0 || (rc = find_version(x, x->staging, &x->inode, err)) < 0)
         return rc;
     if (!x->inode && x->part[0])
-        return err_set(err, E_NOT_FOUND, "that backup does not have spec.path");
+        return err_set(err, E_NOT_FOUND, "that backup does not have the path %s", x->part);
     if (!x->inode)
         return err_set(err, E_NOT_FOUND, "the restored files in %s are gone", x->staging);
     return x->part[0] ? check_part_fits(x, err) : 0;

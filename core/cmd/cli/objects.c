@@ -136,11 +136,27 @@ static int check_cluster(struct objects *o, struct err *err)
     return 0;
 }
 
+/* Without that Backup, the claims would stay empty and held. Not every user may read it. */
+static int check_volumes_from(struct session *s, const char *name, struct err *err)
+{
+    struct json *backup = NULL;
+    const int rc = session_get(s, session_path(s, MACHINE_API "/backups/", name, ""), &backup, err);
+    if (rc == -E_NOT_FOUND)
+        return err_set(err, E_NOT_FOUND,
+                       "--volumes-from: there is no Backup %s: check the name, or create the "
+                       "Backup again with its former target",
+                       name);
+    if (rc == 0 && !json_path(backup, "spec.volumes"))
+        return err_set(err, E_INVALID, "--volumes-from: the Backup %s has no spec.volumes", name);
+    return rc == -E_FORBIDDEN ? 0 : rc;
+}
+
 static int restore(struct objects *o, struct err *err)
 {
     const struct backup_visitor visitor = {.value = plan_value, .ctx = o};
-    int rc = spool_new(&o->texts, err);
-    if (rc < 0 || (rc = objects_backup_read(&o->s, &o->backup, &visitor, &o->info, err)) < 0)
+    int rc = o->options.volumes_from ? check_volumes_from(&o->s, o->options.volumes_from, err) : 0;
+    if (rc < 0 || (rc = spool_new(&o->texts, err)) < 0 ||
+        (rc = objects_backup_read(&o->s, &o->backup, &visitor, &o->info, err)) < 0)
         return rc;
     describe(&o->info);
     if ((!o->other_cluster && (rc = check_cluster(o, err)) < 0) ||

@@ -35,16 +35,40 @@ static void finish(struct session *s, struct point_query *q, enum point_query_st
             &ignored);
 }
 
-/* Whether the last response names a field of the restore's spec as the cause. */
-static bool is_spec_rejected(struct session *s)
+static const char *flag_of(struct str field)
+{
+    static const char *const flags[][2] = {{"spec.restore.path", "--path"},
+                                           {"spec.restore.snapshot", "--snapshot"},
+                                           {"spec.restore.source.name", "--source"},
+                                           {"spec.restore.source.namespace", "--source"},
+                                           {"spec.restore.source.node", "--source-node"}};
+    for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++)
+        if (str_is(field, flags[i][0]))
+            return flags[i][1];
+    return NULL;
+}
+
+/* Whether the last response names a field of the restore's spec as the cause. If so, err names the
+ * flag instead. */
+static bool is_spec_rejected(struct session *s, struct err *err)
 {
     struct json *status;
     if (json_parse(s->arena, buf_str(&s->body), NULL, &status, NULL) < 0)
         return false;
-    for (const struct json *c = json_first(json_path(status, "details.causes")); c; c = c->next)
-        if (str_starts(json_path_str(c, "field"), STR("spec.restore.")))
+    for (const struct json *c = json_first(json_path(status, "details.causes")); c; c = c->next) {
+        const struct str field = json_path_str(c, "field");
+        if (flag_of(field))
+            err_set(err, E_INVALID, "%s: %s", flag_of(field), json_path_cstr(c, "message"));
+        if (str_starts(field, STR("spec.restore.")))
             return true;
+    }
     return false;
+}
+
+static int get_node(struct session *s, const char *name, struct json **ret_node)
+{
+    struct err ignored = {0};
+    return session_get(s, session_path(s, "/api/v1/nodes/", name, ""), ret_node, &ignored);
 }
 
 static int create_job(struct session *s, struct point_query *q, struct err *err)
@@ -69,7 +93,7 @@ static int create_job(struct session *s, struct point_query *q, struct err *err)
         finish(s, q, POINT_QUERY_FORBIDDEN, err->text);
     } else if (rc == -E_NOT_FOUND) {
         finish(s, q, POINT_QUERY_UNSUPPORTED, "the server's release has no VolumeJobs");
-    } else if (rc == -E_BAD_REQUEST || (rc == -E_INVALID && !is_spec_rejected(s))) {
+    } else if (rc == -E_BAD_REQUEST || (rc == -E_INVALID && !is_spec_rejected(s, err))) {
         finish(s, q, POINT_QUERY_UNSUPPORTED, err->text);
     } else {
         return rc;
@@ -81,8 +105,7 @@ static int create_job(struct session *s, struct point_query *q, struct err *err)
 static bool is_node_down(struct session *s, const char *name)
 {
     struct json *node;
-    struct err ignored = {0};
-    const int rc = session_get(s, session_path(s, "/api/v1/nodes/", name, ""), &node, &ignored);
+    const int rc = get_node(s, name, &node);
     return rc == -E_NOT_FOUND || (rc == 0 && !node_is_ready(node));
 }
 
@@ -150,8 +173,10 @@ static int check_finished(struct session *s, void *ctx, struct err *err)
         return err_set(err, E_NOMEM, "out of memory");
     if (!awaited)
         return 1;
-    progress_update(&s->progress, "%s/%s: waiting for node %s to list what can be restored",
-                    awaited->ns, awaited->claim, json_path_cstr(awaited->job, "spec.nodeName"));
+    const char *node = json_path_cstr(awaited->job, "spec.nodeName");
+    progress_update(&s->progress, "%s/%s: waiting for node %s%s to list what can be restored",
+                    awaited->ns, awaited->claim, node,
+                    is_node_down(s, node) ? ", which is not ready," : "");
     return 0;
 }
 
@@ -161,6 +186,10 @@ int point_queries_run(struct session *s, struct point_query *const *queries, siz
     struct run run = {
         .queries = queries, .count = count, .options = options, .began_ms = loop_now_ms(s->loop)};
     for (size_t i = 0; i < count; i++) {
+        const char *node = queries[i]->node;
+        if (node && get_node(s, node, NULL) == -E_NOT_FOUND)
+            return err_set(err, E_NOT_FOUND,
+                           "--node: there is no node %s: kubectl get nodes lists them", node);
         queries[i]->state = POINT_QUERY_NEW;
         queries[i]->job = NULL;
     }

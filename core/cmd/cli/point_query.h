@@ -32,7 +32,7 @@ struct point_query_options {
 };
 
 /* Runs the queries from the start, a few at a time. After success, each is in one of the last four
- * states. -E_INVALID: the API has rejected a spec. */
+ * states. -E_INVALID: the API has rejected a spec. -E_NOT_FOUND: a `node` does not exist. */
 int point_queries_run(struct session *s, struct point_query *const *queries, size_t count,
                       struct point_query_options options, struct err *err) MUST_CHECK;
 

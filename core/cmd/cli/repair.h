@@ -48,4 +48,10 @@ struct volume_claim_options {
 int volume_provision(struct session *s, const char *claim, const struct volume_claim_options *o,
                      struct err *err) MUST_CHECK;
 
+/* ---- volume_deleted.c ---- */
+
+/* For a claim that does not exist: says so if a node still keeps its volume. It is silent if the
+ * Nodes cannot be read. */
+void volume_mention_deleted(struct session *s, const char *ns, const char *claim);
+
 #endif

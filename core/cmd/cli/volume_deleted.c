@@ -64,6 +64,25 @@ static int find(struct session *s, struct deleted *d, struct err *err)
                            d->word);
 }
 
+void volume_mention_deleted(struct session *s, const char *ns, const char *claim)
+{
+    const struct deleted d = {.word = claim, .ns = ns};
+    struct json *nodes;
+    struct err ignored = {0};
+    if (session_get(s, "/api/v1/nodes", &nodes, &ignored) < 0)
+        return;
+    for (const struct json *node = json_first(json_get(nodes, "items")); node; node = node->next)
+        for (const struct json *r = json_first(storage_deleted_volumes(s->arena, node)); r;
+             r = r->next)
+            if (matches(s, &d, r)) {
+                terminal_line(stderr,
+                              "Node %s still keeps the deleted volume of %s/%s. To get it back "
+                              "with its latest data: keelson volume undelete %s --namespace %s",
+                              json_path_cstr(node, "metadata.name"), ns, claim, claim, ns);
+                return;
+            }
+}
+
 /* ---- undelete ---- */
 
 struct undelete {

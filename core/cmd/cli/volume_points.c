@@ -3,6 +3,7 @@
 
 #include "cmd/cli/commands.h"
 #include "cmd/cli/point_query.h"
+#include "cmd/cli/repair.h"
 
 struct points {
     const char *words[1]; /* the claim */
@@ -113,8 +114,23 @@ static int print_points(struct session *s, const struct points *p, struct err *e
     return terminal_table_print(&table, err);
 }
 
+static void report_no_points(struct session *s, const struct points *p)
+{
+    const char *claims = session_path(s, "/api/v1/namespaces/", p->ns, "/persistentvolumeclaims/");
+    struct err ignored = {0};
+    if (session_get(s, session_path(s, claims, p->words[0], ""), NULL, &ignored) != -E_NOT_FOUND) {
+        terminal_line(stderr, "%s/%s has no backups.", p->ns, p->words[0]);
+        return;
+    }
+    terminal_line(stderr,
+                  "%s/%s has no backups, and there is no such claim: check the name and "
+                  "--namespace.",
+                  p->ns, p->words[0]);
+    volume_mention_deleted(s, p->ns, p->words[0]);
+}
+
 /* Says what the table lacks. */
-static int report_gaps(const struct points *p, struct err *err)
+static int report_gaps(struct session *s, const struct points *p, struct err *err)
 {
     size_t failed = 0, found = 0;
     for (const struct source *from = p->sources; from < p->sources + p->count; from++) {
@@ -133,7 +149,7 @@ static int report_gaps(const struct points *p, struct err *err)
     if (failed)
         return err_set(err, E_IO, "%zu of %zu Backups were not listed", failed, p->count);
     if (!found)
-        terminal_line(stderr, "%s/%s has no backups.", p->ns, p->words[0]);
+        report_no_points(s, p);
     return 0;
 }
 
@@ -156,6 +172,6 @@ int volume_points_main(int argc, char **argv)
     if (rc == 0 && (rc = find_sources(&s, &p, &err)) == 0)
         rc = query_sources(&s, &p, &err);
     if (rc == 0 && (rc = print_points(&s, &p, &err)) == 0)
-        rc = report_gaps(&p, &err);
+        rc = report_gaps(&s, &p, &err);
     return session_finish(&s, rc, &err);
 }

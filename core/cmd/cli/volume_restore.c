@@ -7,6 +7,8 @@
 #include "lib/base/limits.h"
 #include "lib/codec/time.h"
 
+enum { NEIGHBORS_EACH_WAY = 32 };
+
 /* An older server would drop spec.snapshot, and restore the newest backup. */
 static int send_request(void *ctx, const char *method, const char *path, const struct json *body,
                         struct json **ret_object, struct err *err)
@@ -24,6 +26,26 @@ static int delete_restore(struct session *s, const struct target *t, struct err 
                         err);
 }
 
+static bool is_left_out(const struct target *t)
+{
+    return t->state == TARGET_FAILED || t->state == TARGET_NO_BACKUP;
+}
+
+static void list_neighbors(const struct restore *r, const struct target *of, struct buf *out)
+{
+    size_t position = 0, i = 0;
+    for (const struct target *t = r->targets; t != of; t = t->next)
+        position += !is_left_out(t);
+    for (const struct target *t = r->targets; t && i <= position + NEIGHBORS_EACH_WAY;
+         t = t->next) {
+        if (is_left_out(t))
+            continue;
+        if (t != of && i + NEIGHBORS_EACH_WAY >= position)
+            buf_printf(out, "%s%s/%s", buf_len(out) ? " " : "", t->ns, t->name);
+        i++;
+    }
+}
+
 /* It names the point that was shown, so no later backup takes its place. */
 static int create_restore(struct session *s, const struct restore *r, const struct target *t,
                           struct err *err)
@@ -33,9 +55,12 @@ static int create_restore(struct session *s, const struct restore *r, const stru
     const struct json *point = json_path(t->query.job, "status.point");
     struct json *spec = json_clone(a, r->spec), *annotations = json_new(a, JSON_OBJECT);
     CLEANUP_BUF struct buf requested = {0};
+    CLEANUP_BUF struct buf neighbors = {0};
     buf_init(&requested, LIMIT_BODY_BYTES);
+    buf_init(&neighbors, LIMIT_BODY_BYTES);
+    list_neighbors(r, t, &neighbors);
     json_write(&requested, r->spec);
-    if (requested.failed)
+    if (requested.failed || neighbors.failed)
         return err_set(err, E_NOMEM, "out of memory");
     if (point) {
         json_remove(spec, "time");
@@ -45,6 +70,8 @@ static int create_restore(struct session *s, const struct restore *r, const stru
     json_set_str(a, annotations, RESTORE_REQUESTED_SPEC, buf_str(&requested));
     if (r->set)
         json_set_cstr(a, annotations, RESTORE_SET, r->set);
+    if (buf_len(&neighbors))
+        json_set_str(a, annotations, RESTORE_NEIGHBORS, buf_str(&neighbors));
     return volume_restore_create(&api, t->ns, t->name, spec, annotations, err);
 }
 
@@ -94,6 +121,8 @@ static int await(struct session *s, const struct restore *r, struct target *t, s
                       "The restore is retried, and no new pod gets the claim, until you run: "
                       "kubectl delete volumerestore %s --namespace %s",
                       t->name, t->ns);
+    if (rc == -E_GONE)
+        restore_show_damage(r, t, stderr);
     if (rc < 0)
         t->state = TARGET_FAILED;
     return rc;
@@ -178,7 +207,7 @@ static int run_all(struct session *s, const struct restore *r, struct err *err)
         return rc;
     for (struct target *t = r->targets; t; t = t->next) {
         struct err why = {0};
-        if (t->state != TARGET_FAILED && t->state != TARGET_NO_BACKUP && await(s, r, t, &why) < 0)
+        if (!is_left_out(t) && await(s, r, t, &why) < 0)
             terminal_line(stderr, "%s", why.text);
     }
     restore_show_undo(s, r);
@@ -193,6 +222,10 @@ static int restore_all(struct session *s, const struct restore *r, struct err *e
     restore_show(s, r, r->dry_run ? stdout : stderr);
     if (!count)
         return err_set(err, E_NOT_FOUND, "none of that Backup's claims has a backup");
+    if (r->undo && !due && count_in(r, TARGET_DONE))
+        return err_set(err, E_CONFLICT,
+                       "nothing was changed, because the last --all is already undone. To get a "
+                       "claim's restored data back: keelson volume restore CLAIM --undo");
     if (due)
         rc = confirm(r,
                      arena_printf(s->arena, "This replaces %s of %zu claims.",
@@ -202,8 +235,8 @@ static int restore_all(struct session *s, const struct restore *r, struct err *e
         rc = r->dry_run ? finish_dry_run(r, err) : run_all(s, r, err);
     if (rc < 0 || !count_in(r, TARGET_FAILED))
         return rc;
-    return err_set(err, E_IO, "%zu of %zu claims %s restored", count_in(r, TARGET_FAILED), count,
-                   r->dry_run ? "would not be" : "were not");
+    return err_set(err, E_IO, "%zu of %zu claims %s %s", count_in(r, TARGET_FAILED), count,
+                   r->dry_run ? "would not be" : "were not", r->undo ? "undone" : "restored");
 }
 
 static int describe(struct arena *a, struct restore *r, struct err *err)

@@ -18,6 +18,9 @@
  * added. The second is the time at which --all has listed its points, and names its restores. */
 #define RESTORE_REQUESTED_SPEC "machine.keelson.dev/requested-spec"
 #define RESTORE_SET            "machine.keelson.dev/restore-set"
+/* The claims of that --all that are listed near this one, as NAMESPACE/NAME with spaces between. By
+ * them, an undo notices a claim that has lost its VolumeRestore. */
+#define RESTORE_NEIGHBORS "machine.keelson.dev/restore-neighbors"
 
 enum target_state {
     TARGET_OPEN,      /* not resolved yet */
@@ -54,8 +57,8 @@ struct restore {
     size_t count;
 };
 
-/* Sets `backup`, `entries` and at least one target, which is OPEN, RESUMED or DONE. -E_EXISTS:
- * another restore of one has not finished. */
+/* Sets `backup`, `entries` and at least one target, which is OPEN, RESUMED, DONE or FAILED.
+ * -E_EXISTS: another restore of one has not finished. */
 int restore_find_targets(struct session *s, struct restore *r, struct err *err) MUST_CHECK;
 /* The entry of the target's source, or NULL. A repository can have more than the status lists. */
 const struct json *restore_entry(struct arena *a, const struct restore *r, const struct target *t);
@@ -65,6 +68,8 @@ const struct json *restore_entry(struct arena *a, const struct restore *r, const
 int restore_resolve(struct session *s, struct restore *r, struct err *err) MUST_CHECK;
 
 void restore_show(struct session *s, const struct restore *r, FILE *to);
+/* A warning, if the repository of the target's point is known to be damaged. */
+void restore_show_damage(const struct restore *r, const struct target *t, FILE *to);
 /* After success: the command that undoes it, if there is one. */
 void restore_show_undo(struct session *s, const struct restore *r);
 

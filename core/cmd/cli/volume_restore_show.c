@@ -1,5 +1,6 @@
 /* What `keelson volume restore` says before and after it acts. See volume_restore_int.h. */
 #include "cmd/cli/volume_restore_int.h"
+#include "kube/volume/volume_backup.h"
 #include "lib/base/limits.h"
 
 static const char *part_of(const struct json *object)
@@ -25,12 +26,25 @@ static void show_point(const struct restore *r, const struct target *t, const st
         terminal_line(to, "  Warning: it is incomplete, because some files were unreadable.");
 }
 
+void restore_show_damage(const struct restore *r, const struct target *t, FILE *to)
+{
+    const char *node = json_path_cstr(t->query.job, "status.point.node");
+    for (const struct json *e = json_first(json_path(r->backup, "status.volumes.repositories")); e;
+         e = e->next)
+        if (json_path_bool(e, "damaged", false) && str_is(json_path_str(e, "node"), node))
+            terminal_line(to,
+                          "  Warning: the repository of %s is damaged. If this point lacks data, "
+                          "choose another with --snapshot: keelson volume points lists them.",
+                          node);
+}
+
 static void show_restore(const struct restore *r, const struct target *t, FILE *to)
 {
     const struct json *status = json_get(t->query.job, "status");
     const struct json *point = json_get(status, "point");
     const enum point_origin origin = point_query_origin(&t->query, r->backup, point);
     show_point(r, t, point, to);
+    restore_show_damage(r, t, to);
     if (origin == POINT_OF_PREDECESSOR)
         terminal_line(to, "  It was made by a cluster that this one was restored from.");
     if (origin == POINT_OF_OTHER_CLUSTER)
@@ -86,6 +100,25 @@ static void show_unknown(struct arena *a, const struct restore *r, const struct 
             r->backup_name);
 }
 
+/* The command creates a claim without labels. */
+static void warn_if_unselected(struct arena *a, const struct restore *r, const struct target *t,
+                               FILE *to)
+{
+    struct json *claim = json_new(a, JSON_OBJECT);
+    json_set_path(a, claim, "metadata.namespace", json_new_cstr(a, t->ns));
+    if (!volume_backup_has_namespace(r->backup, str_of(t->ns)))
+        terminal_line(to,
+                      "  Warning: the Backup %s will not back up the new claim until you add %s "
+                      "to its spec.volumes.namespaces.",
+                      r->backup_name, t->ns);
+    else if (!volume_backup_selects(a, r->backup, claim))
+        terminal_line(to,
+                      "  Warning: the Backup %s will not back up the new claim until it has the "
+                      "labels of spec.volumes.selector: kubectl label pvc %s --namespace %s "
+                      "KEY=VALUE",
+                      r->backup_name, t->name, t->ns);
+}
+
 static void show_target(struct arena *a, const struct restore *r, const struct target *t, FILE *to)
 {
     if (t->state == TARGET_RESOLVED && r->undo)
@@ -98,6 +131,8 @@ static void show_target(struct arena *a, const struct restore *r, const struct t
         show_unknown(a, r, t, to);
     else if (t->state == TARGET_DONE)
         terminal_line(to, "%s/%s: an earlier run of this command has finished it.", t->ns, t->name);
+    if (!t->exists)
+        warn_if_unselected(a, r, t, to);
     if (!t->exists && !restore_entry(a, r, t) &&
         json_path_bool(r->backup, "status.volumes.truncated", false))
         terminal_line(to, "  Warning: the Backup's status is too short to tell whether the volume "

@@ -8,6 +8,7 @@ struct search {
     struct session *session;
     struct restore *restore;
     struct target **end;
+    struct json *neighbors; /* of the last set: the words of its RESTORE_NEIGHBORS */
 };
 
 /* NULL: out of memory. */
@@ -55,6 +56,19 @@ static int load_backup(struct session *s, struct restore *r, struct err *err)
 
 /* ---- one claim ---- */
 
+/* A user who may not read StorageClasses goes without this check. */
+static int check_class(struct session *s, const char *name, struct err *err)
+{
+    const char *path = session_path(s, "/apis/storage.k8s.io/v1/storageclasses/", name, "");
+    const int rc = session_get(s, path, NULL, err);
+    if (rc == -E_NOT_FOUND)
+        return err_set(err, E_NOT_FOUND,
+                       "--storage-class: the StorageClass %s does not exist: kubectl get "
+                       "storageclasses lists them",
+                       name);
+    return rc == -E_FORBIDDEN ? 0 : rc;
+}
+
 static int find_named(struct search *x, struct err *err)
 {
     struct session *s = x->session;
@@ -64,6 +78,8 @@ static int find_named(struct search *x, struct err *err)
     const char *claims = session_path(s, "/api/v1/namespaces/", ns, "/persistentvolumeclaims/");
     struct json *claim = NULL;
     const int rc = session_get(s, session_path(s, claims, r->words[0], ""), &claim, err);
+    if (rc == -E_NOT_FOUND)
+        volume_mention_deleted(s, ns, r->words[0]);
     if (rc == -E_NOT_FOUND && !r->claim.size)
         return err_set(err, E_NOT_FOUND, "the namespace %s has no claim %s: check --namespace%s",
                        ns, r->words[0], r->undo ? "" : ", or give --size to create it");
@@ -77,7 +93,7 @@ static int find_named(struct search *x, struct err *err)
     if (r->undo && !t->has_volume)
         return err_set(err, E_NOT_FOUND, "%s/%s has no volume, so there is nothing to undo", ns,
                        r->words[0]);
-    return 0;
+    return !t->exists && r->claim.class_name ? check_class(s, r->claim.class_name, err) : 0;
 }
 
 /* ---- the claims that a Backup selects ---- */
@@ -104,6 +120,24 @@ static int search_namespace(struct search *x, const char *ns, struct err *err)
     return session_each(x->session, path, true, add_if_selected, x, err);
 }
 
+static int explain_no_claims(const struct restore *r, struct err *err)
+{
+    const char *ns = r->claim.ns;
+    if (!json_path(r->backup, "spec.volumes"))
+        return err_set(err, E_NOT_FOUND, "the Backup %s has no spec.volumes", r->backup_name);
+    if (ns && !volume_backup_has_namespace(r->backup, str_of(ns)))
+        return err_set(err, E_NOT_FOUND,
+                       "the namespace %s is not in spec.volumes.namespaces of the Backup %s: "
+                       "check --namespace",
+                       ns, r->backup_name);
+    const bool has_selector = json_path(r->backup, "spec.volumes.selector");
+    return err_set(err, E_NOT_FOUND, "the Backup %s selects no claim%s%s: check %s%s",
+                   r->backup_name, ns ? " in the namespace " : "", ns ? ns : "",
+                   ns ? "--namespace, and " : "",
+                   has_selector ? "the claims' labels against its spec.volumes.selector"
+                                : "that the claims exist");
+}
+
 static int find_selected(struct search *x, struct err *err)
 {
     const struct restore *r = x->restore;
@@ -116,7 +150,7 @@ static int find_selected(struct search *x, struct err *err)
         if (!r->claim.ns || cstr_eq(json_cstr(ns), r->claim.ns))
             rc = search_namespace(x, json_cstr(ns), err);
     if (rc == 0 && !r->count)
-        return err_set(err, E_NOT_FOUND, "none of that Backup's claims exists");
+        return explain_no_claims(r, err);
     return rc;
 }
 
@@ -127,19 +161,58 @@ static void add_if_in_last_set(void *ctx, const struct json *restore)
 {
     struct search *x = ctx;
     struct restore *r = x->restore;
+    struct arena *a = x->session->arena;
     const struct str set = storage_annotation(restore, RESTORE_SET);
     const int order = str_cmp(set, str_of(r->set ? r->set : ""));
     if (!set.n || order < 0)
         return;
     if (order > 0) {
-        r->set = arena_strndup(x->session->arena, set.p, set.n);
+        r->set = arena_strndup(a, set.p, set.n);
         r->count = 0;
         x->end = &r->targets;
+        x->neighbors = json_new(a, JSON_ARRAY);
     }
+    for (struct str rest = storage_annotation(restore, RESTORE_NEIGHBORS), key;
+         rest.n && str_split(&rest, ' ', &key);)
+        json_append(a, x->neighbors, json_new_str(a, key));
     struct target *t = add_target(x, json_path_cstr(restore, "metadata.namespace"),
                                   json_path_cstr(restore, "metadata.name"));
     if (t)
         t->exists = t->has_volume = true;
+}
+
+/* What its node keeps may be of another restore, so the owner has to decide. */
+static int add_lost_member(struct search *x, struct str key)
+{
+    struct arena *a = x->session->arena;
+    const char *only = x->restore->claim.ns;
+    struct str ns;
+    if (!str_split(&key, '/', &ns) || !key.n || (only && !str_is(ns, only)))
+        return 0;
+    const char *ns_text = arena_str(a, ns).p, *name = arena_str(a, key).p;
+    struct target *t = ns_text && name ? add_target(x, ns_text, name) : NULL;
+    if (!t)
+        return -E_NOMEM;
+    t->exists = t->has_volume = true;
+    t->state = TARGET_FAILED;
+    t->why = arena_printf(a,
+                          "it no longer has the VolumeRestore of that --all. To see and undo its "
+                          "last restore: keelson volume restore %s --undo --namespace %s",
+                          name, ns_text);
+    return 0;
+}
+
+static int add_lost_members(struct search *x, struct err *err)
+{
+    struct map known = {0};
+    int rc = 0;
+    for (const struct target *t = x->restore->targets; t && rc >= 0; t = t->next)
+        rc = map_set(&known, key_of(x->session->arena, t->ns, t->name), x, NULL);
+    for (const struct json *n = json_first(x->neighbors); n && rc >= 0; n = n->next)
+        if (!map_get(&known, json_str(n)) && (rc = map_set(&known, json_str(n), x, NULL)) >= 0)
+            rc = add_lost_member(x, json_str(n));
+    map_done(&known, NULL);
+    return rc < 0 ? err_set(err, E_NOMEM, "out of memory") : 0;
 }
 
 static int find_last_set(struct search *x, struct err *err)
@@ -150,8 +223,9 @@ static int find_last_set(struct search *x, struct err *err)
     const int rc = session_each(s, path, true, add_if_in_last_set, x, err);
     if (rc == 0 && !x->restore->count)
         return err_set(err, E_NOT_FOUND,
-                       "no VolumeRestore of an earlier --all exists: name a claim instead");
-    return rc;
+                       "no VolumeRestore of an earlier --all exists%s%s: name a claim instead",
+                       ns ? " in the namespace " : "", ns ? ns : "");
+    return rc < 0 ? rc : add_lost_members(x, err);
 }
 
 /* ---- what an earlier run has left ---- */
@@ -208,7 +282,8 @@ int restore_find_targets(struct session *s, struct restore *r, struct err *err)
     if (s->arena->failed)
         return err_set(err, E_NOMEM, "out of memory");
     for (struct target *t = r->targets; t && rc == 0; t = t->next)
-        rc = find_restore(s, r, t, err);
+        if (t->state == TARGET_OPEN)
+            rc = find_restore(s, r, t, err);
     if (rc == 0)
         mark_done(s->arena, r);
     return rc;

@@ -167,12 +167,19 @@ def bad_flags_and_refusals_change_nothing(h: Cluster) -> None:
                   "--all --from daily --snapshot 0123abcd", "data --from daily --snapshot 0123abcd --time 2027-01-01T00:00:00Z"):
         h.volume(f"restore {words} --yes", 2)
     for words, error in (("data --from daily --snapshot 0123abcd", "no snapshot 0123abcd"), ("data --from daily --path ../a", "relative path"),
+                         ("data --from daily --path /a", '--path: Invalid value: "/a"'), ("data --from daily --path ./a", "--path: "),
+                         ("new --from daily --source data --size 1Mi --node node9", "there is no node node9"),
+                         ("new --from daily --source data --size 1Mi --node node1 --storage-class lcoal --dry-run", "StorageClass lcoal does not exist"),
                          ("data --from daily --time 2001-01-01T00:00:00Z", "oldest backup"), ("data --undo", "keeps nothing"),
                          ("--all --undo", "no VolumeRestore of an earlier --all"), ("new --from daily --size 1Mi --node node1", "no backup of that claim"),
                          ("new --from daily --source data --size 1Mi", "choose its node with --node")):
         said = h.volume(f"restore {words} --yes", 1)
         has(said, error)
         assert NO_POINT not in said, said
+    has(h.volume("points dta"), "shop/dta has no backups, and there is no such claim")
+    has(h.volume("points data --node node9", 1), "there is no node node9")
+    has(h.relay.run("volume", "restore", "--all", "--from", "daily", "-n", "shpo", status=1), "no claim in the namespace shpo", "spec.volumes.selector")
+    has(h.relay.run("objects", "restore", "--from", "daily", "-n", NAMESPACE, "--volumes-from", "dialy", status=1), "there is no Backup dialy")
     newest = h.points("data")[0]
     shown = f"snapshot {newest['SNAPSHOT']} replaces all files", newest["RUN"], newest["READ"], "can be undone", "This replaces all files of shop/data."
     has(h.volume("restore data --from daily", 1), *shown, "add --yes")
@@ -269,9 +276,21 @@ def all_takes_the_selected_claims_and_is_undone(h: Cluster) -> None:
     assert len(h.sent("POST", JOBS)) <= 2 * 4
     run_undo(h, said)
     same(h.read("data", "log", "cache", "media"), "6 6 6 6 6 6 6 6")
-    has(run_undo(h, said), "an earlier run of this command has finished it")
-    same(h.read("data", "log", "cache"), "6 6 6 6 6 6")
+    said = h.volume("restore --all --undo --yes", 1)
+    has(said, "nothing was changed", "keelson volume restore CLAIM --undo")
+    same((h.read("data", "log", "cache"), "Undid" in said), ("6 6 6 6 6 6", False))
     h.api().delete("pvc", "unused", namespace=NAMESPACE)
+
+
+def the_undo_of_all_names_a_claim_that_has_lost_its_restore(h: Cluster) -> None:
+    h.volume("restore --all --from daily --yes")
+    has(h.volume("restore data --from daily --path nope --yes", 1), "does not have the path nope")
+    same(h.restore_of("data"), {})
+    remedy = "restore data --undo"
+    has(h.volume("restore --all --undo --yes", 1), "shop/data is left as it is", f"keelson volume {remedy} --namespace shop", "1 of 3 claims were not undone")
+    same(h.read("data", "log", "cache"), "5 5 6 6 6 6")
+    h.volume(f"{remedy} --yes")
+    same(h.read("data"), "6 6")
 
 
 def a_backup_between_two_lists_does_not_part_a_pods_volumes(h: Cluster) -> None:
@@ -341,13 +360,14 @@ def other_clusters_unreadable_files_and_lack_of_space_are_pointed_out(h: Cluster
     def with_predecessor(request: Request) -> Reply:
         reply = h.forward(request)
         reply.body["status"]["volumes"]["predecessors"] = [{"cluster": "former"}]
+        reply.body["status"]["volumes"]["repositories"] = [{"node": "node1", "damaged": True}, {"node": "node2", "damaged": True}]
         return reply
 
     change_lists(h, change, **{f"GET {DAILY}": with_predecessor})
     same([(p["CLUSTER"], p["FILES"]) for p in h.points("data --from daily")[:3]], [("other", "incomplete"), ("predecessor", "complete"), ("this", "complete")])
     said = h.volume("restore data --from daily --yes")
-    has(said, "another cluster, with the ID copy", "it is incomplete", "cannot be undone")
-    assert "To undo" not in said, said
+    has(said, "another cluster, with the ID copy", "it is incomplete", "cannot be undone", "repository of node1 is damaged", "another with --snapshot")
+    assert "To undo" not in said and "node2" not in said, said
     h.intercept({})
 
 
@@ -355,12 +375,18 @@ def a_deleted_claim_of_a_node_that_is_down_comes_back_elsewhere(h: Cluster) -> N
     before = h.points("cache")
     h.api().delete("pvc", "media", namespace=NAMESPACE)
     same([p["NODE"] for p in h.points("media")], ["node2"])
+    until(lambda: h.volume("restore media --from daily", 1), lambda said: "keelson volume undelete media --namespace shop" in said)
     h.kill("node2")
     h.api().wait_condition("node", "node2", status="Unknown")
     has(h.volume("restore --all --from daily --dry-run", 1), "shop/cache is left as it is: node node2 is not ready", "1 of 3 claims would not be restored")
+    with h.spawn("restore cache --from daily --dry-run") as process:
+        try:
+            read_until(process, "waiting for node node2, which is not ready")
+        finally:
+            process.kill()
     same(h.points("cache --node node1"), before)
     said = h.volume("restore media --from daily --size 20Mi --node node1")
-    has(said, "a new volume gets all files", "on node2")
+    has(said, "a new volume gets all files", "on node2", "daily will not back up the new claim", "kubectl label pvc media")
     same((h.read("media"), "To undo" in said), ("5 5", False))
 
 
@@ -373,6 +399,7 @@ sys.exit(run_steps(Cluster(1), the_last_release_restores_as_before) | run_steps(
     Cluster(2, control=1), points_are_listed_for_one_backup_or_all, bad_flags_and_refusals_change_nothing,
     what_was_shown_is_restored_although_a_backup_follows, a_path_of_a_snapshot_is_restored_and_undone, only_the_same_command_resumes_a_restore,
     a_user_without_the_right_to_list_restores_as_before, all_takes_the_selected_claims_and_is_undone,
+    the_undo_of_all_names_a_claim_that_has_lost_its_restore,
     a_backup_between_two_lists_does_not_part_a_pods_volumes, a_resumed_all_keeps_its_points_and_what_can_be_undone,
     a_failed_list_leaves_out_only_what_may_share_a_pod, other_clusters_unreadable_files_and_lack_of_space_are_pointed_out,
     a_deleted_claim_of_a_node_that_is_down_comes_back_elsewhere))

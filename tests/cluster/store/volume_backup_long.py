@@ -116,7 +116,7 @@ def retention_follows_keep_and_only_changes_are_added(h: hosts.Hosts) -> None:
     shop.start("old", "old")
     same(shop.run("old", "cat /v/version"), "1\n")
     shop.stop("old")
-    assert "does not have spec.path" in shop.restore("old", "local", "--source", "copy", "--path", "absent", status=1)
+    assert "does not have the path absent" in shop.restore("old", "local", "--source", "copy", "--path", "absent", status=1)
     for _ in range(2):  # the second command finds a bound claim, which is still empty
         assert "no new pod gets the claim" in shop.restore("empty", "local", "--source", "copy", "--path", "absent", "--size", "1Mi", "--node", "node1", status=1)
     h.api().delete("volumerestore", "empty", namespace=NAMESPACE)

@@ -119,7 +119,7 @@ def the_undo_of_a_path_that_was_absent_removes_it(h: Host) -> None:
     same(h.run("secret"), before)
     restore(h.shop, "secret", undo=True)
     same(h.run("secret"), written)
-    restore(h.shop, "secret", "Failed", "does not have spec.path", backupName="daily", path="absent")
+    restore(h.shop, "secret", "Failed", "does not have the path absent", backupName="daily", path="absent")
     same(preview(h.shop, "secret", undo=True)["replaced"]["path"], "a/b1")
 
 
