@@ -270,10 +270,13 @@ static bool shared_a_pod(const struct restic_record *r)
     return since_s && *since_s < r->run_s;
 }
 
-void ledger_check_moment(const struct restic_record *a, const struct restic_record *b)
+void ledger_check_moment(const struct choice *c, const struct restic_record *a,
+                         const struct restic_record *b)
 {
     const struct restic_record *newer = a->read_s > b->read_s ? a : b, *older = newer == a ? b : a;
     if (cstr_eq(site_moment_of(a->rows), site_moment_of(b->rows)))
+        return;
+    if (c->file && !is_same_run(a, b) && newer->attempt->committed_ns > c->since_ns)
         return;
     const bool has_both = also_has(newer, older->claim) && !newer->attempt->forgotten;
     if (has_both || (is_same_run(a, b) && (also_has(older, newer->claim) || shared_a_pod(older))))
