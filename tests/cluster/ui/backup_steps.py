@@ -174,12 +174,11 @@ def who_may_list_backups_cannot_download_schedule_or_restore(shop: Shop, page: P
 
 
 def states_of_backups_and_restores_agree_with_health(_: Shop, page: Page) -> None:
-    one: dict[str, object] = {"counts": {"succeeded": 1}}
-    for volumes, label, severity in ((one, "Ready", "ok"), ({"counts": {}}, "No claim selected", "warning"),
+    for volumes, label, severity in (({"counts": {"succeeded": 1}}, "Ready", "ok"), ({"counts": {}}, "No claim selected", "warning"),
                                      ({"claims": [{"phase": "Removed"}]}, "No claim selected", "warning"),
                                      ({"counts": {"failed": 1}, "claims": []}, "Volume failed", "error"),
-                                     ({**one, "repositories": [{"phase": "Succeeded", "damaged": True}]}, "Repository damaged", "error"),
-                                     ({**one, "repositories": [{"phase": "Failed"}]}, "Verification failed", "error")):
+                                     ({"repositories": [{"phase": "Succeeded", "damaged": True}]}, "Repository damaged", "error"),
+                                     ({"repositories": [{"phase": "Failed"}]}, "Verification failed", "error")):
         same(evaluate(page, "model.backupState", thing("Backup", spec={"volumes": {"namespaces": ["a"]}}, phase="Ready", volumes=volumes)), {"label": label, "severity": severity})
     for phase, reason, severity in ("Succeeded", None, "ok"), ("Pending", None, "neutral"), ("Failed", None, "error"), ("Succeeded", "OlderBackup", "error"):
         same(evaluate(page, "model.restoreState", thing("VolumeRestore", phase=phase, reason=reason))["severity"], severity)

@@ -18,7 +18,6 @@ import { Nodes } from "./nodes";
 import { Overview } from "./overview";
 import { Pods } from "./pods";
 import { ResourcePage, Resources } from "./resources";
-import { Volumes } from "./volumes";
 import { Workloads } from "./workloads";
 
 const PAGES: [path: string, title: string, view: FunctionComponent<{ namespace: string }>, kinds?: RegExp][] =
@@ -28,7 +27,7 @@ const PAGES: [path: string, title: string, view: FunctionComponent<{ namespace: 
     ["workloads", "Workloads", Workloads, /^(Deployment|(Stateful|Daemon|Replica)Set|(Cron)?Job)$/],
     ["pods", "Pods", Pods, /^Pod$/],
     ["network", "Network", Network, /^(Ingress|Service)$/],
-    ["volumes", "Volumes", Volumes, /^PersistentVolume(Claim)?$/],
+    ["volumes", "Volumes", lazy(() => import("./volumes")), /^PersistentVolume(Claim)?$/],
     ["events", "Events", Events],
     ["costs", "Costs", Costs],
     ["backups", "Backups", lazy(() => import("./backups")), /^Backup$/],

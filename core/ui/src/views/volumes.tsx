@@ -1,4 +1,5 @@
 // PersistentVolumeClaims with their use and their last backup.
+import "./shell"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import { usePoll, useWatch } from "../api/hooks";
 import { keyOf } from "../api/informer";
@@ -131,7 +132,7 @@ export function ClaimTable({
   );
 }
 
-export function Volumes({ namespace }: { namespace: string }): VNode {
+export default function Volumes({ namespace }: { namespace: string }): VNode {
   return (
     <Page
       title="Volumes"
