@@ -167,7 +167,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
 {
     struct pod_gc *gc = ctx;
     const bool orphan = key[0] == KEY_ORPHAN[0];
-    const bool excess = key[0] == KEY_EXCESS[0];
+    const bool excess = str_starts(str_of(key), STR(KEY_EXCESS));
     const char *ns, *name;
     if (cstr_eq(key, KEY_TERMINATED)) {
         collect_terminated(gc, p);
