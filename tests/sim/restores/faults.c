@@ -64,6 +64,11 @@ void faults_make_rare(void)
     set_rates(error_one_in, sim_below(2) ? 200 : 0);
 }
 
+void faults_stop(void)
+{
+    set_rates(0, 0);
+}
+
 void faults_interrupt_backup(void)
 {
     const struct backup *b = sim_below(2) ? backup_run_once() : backup_draw(true);

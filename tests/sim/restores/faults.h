@@ -6,6 +6,7 @@
 
 /* From now on, an error or a power cut may strike before any object that restic changes. */
 void faults_make_rare(void);
+void faults_stop(void);
 void faults_interrupt_backup(void); /* they are frequent during one run */
 void faults_delete_jobs(void);      /* of any type, at random during the next steps */
 

@@ -274,7 +274,7 @@ void ledger_check_moment(const struct choice *c, const struct restic_record *a,
                          const struct restic_record *b)
 {
     const struct restic_record *newer = a->read_s > b->read_s ? a : b, *older = newer == a ? b : a;
-    if (cstr_eq(site_moment_of(a->rows), site_moment_of(b->rows)))
+    if (a->attempt == b->attempt || cstr_eq(site_moment_of(a->rows), site_moment_of(b->rows)))
         return;
     if (c->file && !is_same_run(a, b) && newer->attempt->committed_ns > c->since_ns)
         return;

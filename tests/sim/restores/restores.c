@@ -298,11 +298,13 @@ void restore_on_other_node(void)
 
 /* ---- from a file ---- */
 
-/* It waits, because the pod uses the volume. */
+/* It waits, because the pod uses the volume. A power cut would end that. */
 static const struct file *download_during_restore(const struct backup *b)
 {
     const struct claim *claim = &DRAW(PRIMARY->objects.claims);
     const char *path = sim_text(RESTORES "%s", claim->name);
+    faults_stop();
+    app_start(claim->app);
     UNTIL(owner_apply(path, sim_text("apiVersion: " MACHINE_VERSION "\nkind: VolumeRestore\n"
                                      "metadata: {name: %s}\nspec: {backupName: %s}",
                                      claim->name, b->name)));
@@ -310,6 +312,8 @@ static const struct file *download_during_restore(const struct backup *b)
     const struct file *f = files_download(b);
     PRIMARY->objects.awaits_restore = NULL;
     app_delete_restore(claim);
+    task_sleep(SECOND);
+    faults_make_rare();
     return f;
 }
 
