@@ -84,11 +84,11 @@ class Worker:
         self.start("containerd --config containerd.toml")
         until(lambda: self.run("ctr version"))
         for name in beds.DEFAULT_IMAGES:
+            beds.pack_image(name, f"{self.h.dir}/{name}.tar")
             self.load(name)
 
     def load(self, image: str) -> None:
-        """containerd needs a name with a host."""
-        beds.pack_image(image, f"{self.h.dir}/{image}.tar")
+        """From IMAGE.tar in the bed's directory. containerd needs a name with a host."""
         self.run(f"mkdir {image}; tar -C {image} -xf {self.h.dir}/{image}.tar")
         index = json.loads((self.dir / image / "index.json").read_text())
         index["manifests"][0]["annotations"] = {"io.containerd.image.name": f"images.test/{image}:latest"}
