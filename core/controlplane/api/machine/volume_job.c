@@ -1,6 +1,7 @@
 /* Defaults and validation of VolumeJobs (kube/volume/volume_job.h). */
 #include "controlplane/api/machine/machine.h"
 #include "controlplane/api/server.h"
+#include "controlplane/api/status.h"
 #include "controlplane/store/backup/volume_jobs.h"
 #include "kube/volume/deleted_volumes.h"
 #include "kube/volume/volume_job_old_form.h"
@@ -156,10 +157,16 @@ static void validate_update(struct write *w)
         json_remove(was, mutable[i]);
     }
     field_check_immutable(&w->errors, FIELD(NULL, "spec"), now, was);
-    /* Or a node could get the credentials again, at any time. */
-    if (cstr_eq(w->subresource, "status") && volume_job_has_phase(w->old, "Succeeded") &&
-        !volume_job_has_phase(w->object, "Succeeded"))
-        field_forbidden(&w->errors, FIELD(NULL, "status"), "the job has succeeded");
+}
+
+/* Or a node could get the credentials again, at any time. An honest one meets this with a late
+ * report to a cluster that was restored meanwhile. */
+static int commit(struct write *w)
+{
+    const bool reopens = cstr_eq(w->subresource, "status") &&
+                         volume_job_has_phase(w->old, "Succeeded") &&
+                         !volume_job_has_phase(w->object, "Succeeded");
+    return reopens ? fail_code(w->r, -E_CONFLICT, "the job has succeeded") : 0;
 }
 
 const struct kind kind_volume_job = {
@@ -171,4 +178,5 @@ const struct kind kind_volume_job = {
     .prepare_update = prepare_update,
     .validate = validate,
     .validate_update = validate_update,
+    .commit = commit,
 };
