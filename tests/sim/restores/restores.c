@@ -94,7 +94,7 @@ static void check_moments(struct restore *r)
     EACH_INCLUDED (a, r)
         for (const struct claim *b = r->cluster->objects.claims; b < a; b++)
             if (a->app == b->app && r->records[INDEX(r, a)] && r->records[INDEX(r, b)])
-                ledger_check_moment(r->records[INDEX(r, a)], r->records[INDEX(r, b)]);
+                ledger_check_moment(&r->choice, r->records[INDEX(r, a)], r->records[INDEX(r, b)]);
 }
 
 /* NULL: it has succeeded, or has failed for want of a backup, which may be damaged, or have expired
@@ -298,11 +298,13 @@ void restore_on_other_node(void)
 
 /* ---- from a file ---- */
 
-/* It waits, because the pod uses the volume. */
+/* It waits, because the pod uses the volume. A power cut would end that. */
 static const struct file *download_during_restore(const struct backup *b)
 {
     const struct claim *claim = &DRAW(PRIMARY->objects.claims);
     const char *path = sim_text(RESTORES "%s", claim->name);
+    faults_stop();
+    app_start(claim->app);
     UNTIL(owner_apply(path, sim_text("apiVersion: " MACHINE_VERSION "\nkind: VolumeRestore\n"
                                      "metadata: {name: %s}\nspec: {backupName: %s}",
                                      claim->name, b->name)));
@@ -310,6 +312,8 @@ static const struct file *download_during_restore(const struct backup *b)
     const struct file *f = files_download(b);
     PRIMARY->objects.awaits_restore = NULL;
     app_delete_restore(claim);
+    task_sleep(SECOND);
+    faults_make_rare();
     return f;
 }
 
