@@ -35,7 +35,7 @@ SWAGGER: Any = {
         "post": {"parameters": [{"name": "body", "in": "body", "schema": {"$ref": "#/definitions/Flunder"}}],
                  "responses": {"200": {"description": "OK"}}, "x-kubernetes-group-version-kind": KIND}}},
     "parameters": {"ns": {"name": "namespace", "in": "path", "type": "string", "required": True}},
-    "definitions": {"Unused": {}, META: {"description": "replaced"}, "Flunder": {
+    "definitions": {"Unused": {}, META: {"description": "by wardle"}, "Flunder": {
         "type": "object", "x-kubernetes-group-version-kind": [KIND],
         "properties": {"metadata": {"$ref": "#/definitions/" + META}, "fins": {"type": "integer", "description": "for swimming"}}}}}
 
@@ -386,7 +386,7 @@ def openapi(c: Control) -> None:
     publish(c, "/openapi/v2", SWAGGER)
     until(link)
     text = c.api.text("/openapi/v2")
-    expect(not re.search('other.example.com|"Unused"|"replaced"|#/parameters/ns', text) and "Flunder" in json.loads(text)["definitions"], "merged")
+    expect(not re.search('other.example.com|"Unused"|"by wardle"|#/parameters/ns', text) and "Flunder" in json.loads(text)["definitions"], "merged")
     for output in "plaintext", "plaintext-openapiv2":
         expect("for swimming" in c.k("explain", "flunders.fins", "--output", output), output)
     wardle.documents.update({"/openapi/v3" + APIS: {"by": "wardle"}, "/openapi/v3": {"paths": {APIS[1:]: {}}}, APIS: b"<html>"})

@@ -127,7 +127,7 @@ def files_are_listed_copied_and_removed(s: Site) -> None:
     assert "6.0 MiB" in next(line for line in output.splitlines() if line.endswith(" db")) and "line\\nbreak" in output, output
     assert (s.shell.dir / "app.log").read_text() == "started\n" and not (s.volume / "app.log").exists()
     (s.volume / (latin_1 := os.fsdecode(b"caf\xe9"))).write_text("not UTF-8")
-    assert s.keelson("files", "copy", "pvc/data", latin_1, "-").strip() == "not UTF-8"
+    assert (copied := s.keelson("files", "copy", "pvc/data", latin_1, "-")).endswith("\nnot UTF-8"), copied
     (s.volume / latin_1).unlink()
     (s.volume / "old/a/b").mkdir(parents=True)
     s.keelson("files", "remove", "pvc/data", "old", fails="--yes")
