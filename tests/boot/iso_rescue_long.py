@@ -30,6 +30,7 @@ GUIDE, PORT = "docs/operate/rescue-iso.md", 10270
 TPM = "-chardev socket,id=tpm0,path=tpm/socket -tpmdev emulator,id=tpm0,chardev=tpm0 -device tpm-crb,tpmdev=tpm0"
 CLASSES = {"album": "local", "archive": "bulk"}  # by claim
 PLACES = (*CLASSES, "host")
+SECRET = "only-in-the-encrypted-volume"
 PHOTO = "".join(f"{n}\n" for n in range(1, 9001))
 
 
@@ -152,7 +153,13 @@ def a_node_has_volumes_on_two_disks(m: Machine) -> None:
     m.data_disk()
     m.apply_workload()
     m.in_writer(f"for v in {' '.join(PLACES)}; do echo $v >/$v/note; seq 9000 >/$v/photo; done")
+    claim = thing("PersistentVolumeClaim", "vault", spec={"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "8Mi"}}})
+    claim["metadata"]["annotations"] = {"machine.keelson.dev/encrypted": "true"}
+    m.api().apply(claim, pod("vault", nodeName="", volume={"persistentVolumeClaim": {"claimName": "vault"}}))
+    retry(lambda: pod_exec.run(m.api(), "vault", "sh", "-c", f"echo {SECRET} >/v/note"), 300, pause=2)
     m.stop()
+    with m.disk.path.open("rb") as f:
+        assert not any(SECRET.encode() in piece for piece in iter(lambda: f.read(64 * MIB), b"")), "the volume is not encrypted"
 
 
 def the_setup_page_leads_to_the_rescue_page(m: Machine) -> None:
@@ -186,6 +193,7 @@ def an_invalid_file_still_has_the_passphrase(m: Machine) -> None:
     m.log_in(m.passphrase, "Rescue node1")
     for archive, name in ("default-album.tar", "album"), ("default-archive.tar", "archive"), ("host-mnt.tar", "host"):
         same(m.download(archive), {"./note": f"{name}\n", "./photo": PHOTO})
+    same(m.download("default-vault.tar"), {"./note": f"{SECRET}\n"})
     m.page.shows("Log of the node's last boot", " info ", at="section")
     m.page.picture("overview")
     same(m.written(), before)
@@ -244,6 +252,7 @@ def the_iso_serves_the_page_for_a_disk_without_a_boot_loader(m: Machine) -> None
     m.log_in(m.passphrase, "Rescue node1")
     same(m.download("default-archive.tar")["./photo"], PHOTO[:8192] + "\0" * 4096 + PHOTO[12288:])
     m.page.shows("Incomplete", "./photo: 4096 bytes are replaced by zeros", at=".notice")
+    same(m.download("default-vault.tar"), {"./note": f"{SECRET}\n"})
     m.page.download(m.downloads, "admin.kubeconfig")
     m.credentials = m.downloads / "admin.kubeconfig"
     m.page.picture("failing")
