@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A machine loses its system disk. The restored cluster regains its data disk, with a volume and the repository of the lost one."""
+"""A machine loses its system disk. The restored cluster imports its data disk, which has a volume and the lost one's repository."""
 
 import os
 import sys
@@ -58,6 +58,8 @@ def a_new_system_disk_gets_the_lost_volume_and_leaves_the_other(m: Machine) -> N
     run(m.build / "keelson", "restore", m.backup, "--image", m.system.path, "--config", m.dir / "node1/keelson.yaml")
     os.truncate(m.system.path, 2048 * MIB)
     m.boot()
+    disk = {"disk": {"serial": "BULK"}, "import": m.node.wait_disk("bulk", "Refused", "set import")["id"]}
+    m.api().apply(thing("NodeConfiguration", "disks", VERSION, spec={"nodeName": "node1", "config": {"storage": {"data_disks": {"bulk": disk}}}}))
     m.node.wait_disk("bulk", "Ready")
     same(retry(lambda: m.shop.run("app", "cat /v/state /w/state"), SECONDS).split(), ["before", "after"])
     [restore] = m.api().list("volumerestores", namespace=NAMESPACE)
