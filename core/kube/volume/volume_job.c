@@ -21,11 +21,6 @@ enum volume_job_type volume_job_type(const struct json *job)
     return type;
 }
 
-const char *volume_job_type_name(enum volume_job_type type)
-{
-    return types[type].name;
-}
-
 /* Tenants choose the names of claims, so the hash must resist collisions. */
 const char *volume_job_name(struct arena *a, enum volume_job_type type, struct str owner,
                             struct str subject)

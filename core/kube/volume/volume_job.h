@@ -39,7 +39,6 @@ enum {
 };
 
 enum volume_job_type volume_job_type(const struct json *job); /* VOLUME_JOB_TYPES: it has none */
-const char *volume_job_type_name(enum volume_job_type type);
 
 /* Of the leader's job for that subject: a claim as NAMESPACE/NAME, or for Verify a node. owner: the
  * Backup, the UID of the VolumeRestore and for List also the Backup, or "". NULL: out of memory. */
