@@ -95,6 +95,16 @@ int deleted_volume_restore(int dir_fd, const char *name, struct err *err)
     return 0;
 }
 
+void deleted_volume_abandon_staging(int dir_fd, const char *name)
+{
+    struct names n, staged;
+    if (!names_init(&n, name) || !names_init(&staged, n.staging) || is_absent(dir_fd, n.staging))
+        return;
+    const int rc = file_rename(dir_fd, n.staging, staged.purging);
+    if (rc < 0)
+        log_warn("cannot remove %s: %s", n.staging, err_text(rc));
+}
+
 static void put_volume(const struct deleted_volume_call *c, const char *name, const struct names *n,
                        struct buf *fields)
 {

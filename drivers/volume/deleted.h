@@ -22,6 +22,9 @@ int deleted_volume_perform(const struct deleted_volume_call *call, struct buf *f
                            struct err *err) MUST_CHECK;
 /* DELETED_VOLUME_RESTORE. */
 int deleted_volume_restore(int dir_fd, const char *name, struct err *err) MUST_CHECK;
+/* Hands what an interrupted restore or import has staged for the volume to the next listing, which
+ * removes it. One rename. */
+void deleted_volume_abandon_staging(int dir_fd, const char *name);
 /* Sets deleted_count, and purging_count to the interrupted work that a listing completes. */
 int deleted_volumes_count(int dir_fd, struct disk_space *space) MUST_CHECK;
 

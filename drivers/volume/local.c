@@ -132,6 +132,8 @@ int local_volume_open(const struct local_volumes *own, const struct runtime_volu
         return err_set(err, E_INVALID, "%s is going to be purged; use keelson volume undelete", v->path);
     if (for_claim && (rc = deleted_volume_restore(parent_fd, name_of(v->path), &why)) < 0 && rc != -E_EXISTS)
         return err_set(err, -rc, "%s", why.text);
+    if (for_claim && v->pod_uid && v->pod_uid[0])
+        deleted_volume_abandon_staging(parent_fd, name_of(v->path));
     if ((v->make && (rc = create(parent_fd, v, err)) < 0) || (rc = open_directory(v->path, &fd, err)) < 0)
         return rc;
     if ((rc = check_encryption(fd, v, err)) < 0) {

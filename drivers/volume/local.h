@@ -19,6 +19,7 @@ bool local_volume_is_own(const struct local_volumes *own, const char *path);
 /*
  * Opens the directory of a RUNTIME_VOLUME_PATH. If it is missing, a deleted volume of that name is
  * restored (deleted.h), or else with v->make it is created, durably.
+ * No restore or import runs while a pod uses the volume, so a pod's call gives up what one has staged.
  * One for a claim holds at most v->size_limit_bytes, if its file system has project quotas.
  * -E_NOT_FOUND; -E_INVALID: it is no directory; -E_UNAVAILABLE: its data disk is absent;
  * -E_PERM: it is locked, or cannot be encrypted yet (encryption.h).

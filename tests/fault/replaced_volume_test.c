@@ -349,6 +349,35 @@ static void a_part_needs_its_directory_and_its_backup(void **state)
     disk_close();
 }
 
+static int open_for(const char *pod_uid)
+{
+    CLEANUP_FD int fd = -1;
+    struct disk_space space;
+    const struct runtime_volume v = {.pod_uid = pod_uid,
+                                     .path = arena_printf(&arena, "%s/" VOLUME, disk.root)};
+    assert_int_equal(local_volume_open(&(struct local_volumes){disk.fd, disk.root}, &v, &fd, &err),
+                     0);
+    assert_int_equal(deleted_volumes_count(disk.fd, &space), 0);
+    return (int)space.purging_count;
+}
+
+/* The node has lost power during a restore, and the owner has given that up. */
+static void a_pod_gets_back_the_space_of_an_abandoned_restore(void **state)
+{
+    (void)state;
+    disk_open();
+    write_version(disk.fd, VOLUME "/parent/x", "old");
+    stage("parent/x", "abandoned");
+    assert_int_equal(open_for(""), 0);
+    assert_int_equal(act(DELETED_VOLUME_LIST, "", ""), 0);
+    assert_int_equal(count_entries(), 2);
+    assert_int_equal(open_for("pod"), 1);
+    assert_int_equal(act(DELETED_VOLUME_LIST, "", ""), 0);
+    assert_int_equal(count_entries(), 1);
+    assert_string_equal(live("parent/x"), "old");
+    disk_close();
+}
+
 static void what_is_kept_follows_its_volume(void **state)
 {
     (void)state;
@@ -373,6 +402,8 @@ int main(void)
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(only_the_last_restore_is_undone, setup, teardown),
         cmocka_unit_test_setup_teardown(a_part_needs_its_directory_and_its_backup, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_pod_gets_back_the_space_of_an_abandoned_restore, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(what_is_kept_follows_its_volume, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -10,6 +10,8 @@
 #include "lib/port/deleted_volume_metadata.h"
 #include "node/kubelet/volumes/deleted_int.h"
 
+enum { CLEANUP_MS = 3600 * 1000 };
+
 /* ---- disks ---- */
 
 static struct deleted_disk *find_disk(const struct deleted_volumes *d, struct str directory)
@@ -207,8 +209,11 @@ void deleted_volumes_observe(struct deleted_volumes *d, const char *directory,
     LIST_EACH (v, &disk->volumes, link)
         count++;
     disk->known |= count == space->deleted_count;
-    disk->must_list |= count != space->deleted_count ||
-                       (space->purging_count && loop_now_ms(d->node->loop) >= disk->cleanup_ms);
+    disk->must_list |= count != space->deleted_count;
+    if (space->purging_count && loop_now_ms(d->node->loop) >= disk->cleanup_ms) {
+        disk->must_list = true;
+        disk->cleanup_ms = loop_now_ms(d->node->loop) + CLEANUP_MS;
+    }
     deleted_disk_proceed(disk);
 }
 

@@ -12,7 +12,7 @@
 
 #define AGE_MEMBER "keptSeconds" /* in the record on the disk */
 
-enum { SAVE_MS = 3600 * 1000, CLEANUP_MS = 3600 * 1000, RETRY_MS = 60 * 1000 };
+enum { SAVE_MS = 3600 * 1000, RETRY_MS = 60 * 1000 };
 enum { LISTING_MAX_BYTES = 8 * 1024 * 1024 };
 
 static int64_t now_ms(const struct deleted_disk *disk)
@@ -162,8 +162,9 @@ static void report_purge(const struct deleted_disk *disk, const struct deleted_v
         events_node(disk->owner->node, "Warning", "DeletedVolumePurged", "%s", text);
 }
 
-/* An undo gives the same directory other data, and another day. */
-static int take_exchange(struct deleted_disk *disk, int fd, struct err *err)
+/* An undo gives the same directory other data, and another day. The next listing says what can be
+ * undone now, and how old that is. */
+static void forget_undoable(struct deleted_disk *disk)
 {
     struct deleted_volume *v, *next;
     LIST_EACH_SAFE (v, next, &disk->volumes, link) {
@@ -173,7 +174,6 @@ static int take_exchange(struct deleted_disk *disk, int fd, struct err *err)
         if (disk->action == DELETED_VOLUME_UNDO)
             deleted_volume_free(v);
     }
-    return take_listing(disk, fd, err);
 }
 
 static int take_result(struct deleted_disk *disk, int fd, struct err *err)
@@ -183,7 +183,7 @@ static int take_result(struct deleted_disk *disk, int fd, struct err *err)
     if (disk->action == DELETED_VOLUME_SET_RECORD || disk->action == DELETED_VOLUME_DISCARD)
         return 0;
     if (disk->action == DELETED_VOLUME_REPLACE || disk->action == DELETED_VOLUME_UNDO)
-        return take_exchange(disk, fd, err);
+        return take_listing(disk, fd, err);
     if (disk->action == DELETED_VOLUME_PURGE && disk->volume)
         report_purge(disk, disk->volume);
     deleted_volume_free(disk->request ? find(disk, disk->request->path) : disk->volume);
@@ -196,6 +196,11 @@ static void called(void *ctx, const struct runtime_result *r, const struct runti
     struct deleted_volumes *d = disk->owner;
     struct deleted_request *request = disk->request;
     struct err err = {0};
+    /* Also one that fails may have exchanged the directories. */
+    const bool exchanges =
+        disk->action == DELETED_VOLUME_REPLACE || disk->action == DELETED_VOLUME_UNDO;
+    if (exchanges)
+        forget_undoable(disk);
     const int rc =
         r->rc < 0 ? err_set(&err, -r->rc, "%s", r->message) : take_result(disk, s->out, &err);
     fd_close(s ? s->out : -1);
@@ -211,7 +216,7 @@ static void called(void *ctx, const struct runtime_result *r, const struct runti
     disk->calling = false;
     disk->request = NULL;
     disk->volume = NULL;
-    disk->must_list |= request && request->fields.n && rc < 0; /* it may have been exchanged */
+    disk->must_list |= request && request->fields.n && rc < 0;
     if (request && (rc < 0 || request->fields.n)) {
         deleted_request_end(request, rc, err.text);
     } else if (request) {
@@ -280,7 +285,6 @@ void deleted_disk_proceed(struct deleted_disk *disk)
         return;
     if (disk->must_list) {
         disk->must_list = false;
-        disk->cleanup_ms = now_ms(disk) + CLEANUP_MS;
         call(disk, DELETED_VOLUME_LIST, disk->directory, "");
         return;
     }
