@@ -120,7 +120,7 @@ static bool enqueue_volume(void *ctx, struct object *o)
             enqueue_key(v, claim);
         } else if (job[0]) {
             enqueue_status(v, job);
-            enqueue_key(v, arena_printf(&a, "%s/%s", claim, job));
+            enqueue_key(v, arena_printf(&a, "%s/%s", job, claim));
         }
     }
     return true;
@@ -144,7 +144,7 @@ static bool enqueue_job(void *ctx, struct object *o)
     if (type == VOLUME_JOB_BACKUP || type == VOLUME_JOB_VERIFY)
         enqueue_status(v, backup);
     if (type == VOLUME_JOB_BACKUP)
-        enqueue_key(v, arena_printf(&a, STR_FMT "/%s", STR_ARG(claim), backup));
+        enqueue_key(v, arena_printf(&a, "%s/" STR_FMT, backup, STR_ARG(claim)));
     else if (type == VOLUME_JOB_CHECK || json_path_str(job, "spec.restoreUID").n)
         enqueue_key(v, claim.n ? claim.p : NULL);
     else if (type != VOLUME_JOB_VERIFY)
@@ -223,18 +223,19 @@ static void expire_list(struct volume_pass *x, const char *name)
 static int dispatch(struct volume_pass *x, const char *key)
 {
     const bool uses_jobs = store_has_volume_jobs(x->v->store);
-    char *ns = arena_strdup(x->a, key), *name = ns ? strchr(ns, '/') : NULL;
-    if (!name)
+    char *first = arena_strdup(x->a, key), *second = first ? strchr(first, '/') : NULL;
+    if (!second)
         return uses_jobs ? volume_status_reconcile(x, key) : old_volume_backups_reconcile(x, key);
-    *name++ = 0;
-    char *backup = strchr(name, '/');
-    if (backup) {
-        *backup++ = 0;
-        return uses_jobs ? volume_claim_reconcile(x, ns, name, backup) : 0;
+    *second++ = 0;
+    char *third = strchr(second, '/');
+    if (third) {
+        *third++ = 0;
+        return uses_jobs ? volume_claim_reconcile(x, second, third, first) : 0;
     }
-    if (ns[0])
-        return (uses_jobs ? volume_restores_reconcile : old_volume_restores_reconcile)(x, ns, name);
-    expire_list(x, name);
+    if (first[0])
+        return (uses_jobs ? volume_restores_reconcile : old_volume_restores_reconcile)(x, first,
+                                                                                       second);
+    expire_list(x, second);
     return 0;
 }
 

@@ -17,6 +17,7 @@ enum {
     MAX_LISTED_CLAIMS = 2000,
     MAX_LISTED_BYTES = 768 * 1024,
     MAX_LISTED_SKIPPED = 200, /* that have no backup */
+    SHARE_OF_NAMESPACE = 50,  /* of each priority, which no other namespace's failures displace */
     MAX_FORMER_NODES = 8,
 };
 
@@ -131,8 +132,8 @@ struct json *volume_entry_new(struct arena *a, const struct volume_view *view,
     json_set_str(a, entry, "namespace", ns);
     json_set_str(a, entry, "name", name);
     json_remove(entry, "volumeName");
-    if (!c->entry && volume_job_last_run(c->job).n && json_get(view->status, "truncated"))
-        json_set_bool(a, entry, "truncated", true); /* it was left out for a while */
+    if (!c->entry && json_get(view->status, "truncated"))
+        json_set_bool(a, entry, "truncated", true); /* it may have been left out for a while */
     take_last_run(a, entry, c);
     if (c->selected && !c->skipped) {
         describe_usable(a, entry, view, c);
@@ -164,6 +165,11 @@ static enum priority priority_of(const struct volume_listed *l)
     return volume_backup_has_phase(l->entry, "Removed") ? REMOVED : CURRENT;
 }
 
+static bool is_within_share(const struct volume_listed *l)
+{
+    return priority_of(l) <= CURRENT && l->turn < SHARE_OF_NAMESPACE;
+}
+
 static int by_name(const void *a, const void *b)
 {
     const struct volume_listed *x = a, *y = b;
@@ -174,7 +180,9 @@ static int by_name(const void *a, const void *b)
 static int by_priority(const void *a, const void *b)
 {
     const struct volume_listed *x = a, *y = b;
-    int order = (int)priority_of(x) - (int)priority_of(y);
+    int order = (int)is_within_share(y) - (int)is_within_share(x);
+    if (!order)
+        order = (int)priority_of(x) - (int)priority_of(y);
     if (!order)
         order = (x->turn > y->turn) - (x->turn < y->turn);
     if (!order)

@@ -2,7 +2,7 @@
  * What volumes.c and the reconciles in volumes_*.c share. The controller's keys are:
  *
  *   BACKUP                   its status.volumes, and its Verify jobs   volumes_status.c
- *   NAMESPACE/CLAIM/BACKUP   that claim's Backup job                   volumes_claim.c
+ *   BACKUP/NAMESPACE/CLAIM   that claim's Backup job                   volumes_claim.c
  *   NAMESPACE/CLAIM          its Check job, and its VolumeRestore      volumes_check.c, _restore.c
  *   /JOB                     the expiry of a user's List job           volumes.c
  *
@@ -156,14 +156,15 @@ size_t volume_entries_choose(struct volume_listed *all, size_t count, bool *trun
 /* What the jobs of one node's selected claims say. */
 struct volume_node_runs {
     struct str newest;        /* run that has succeeded; "": none */
-    struct str oldest_served; /* of the last runs of those that are due and have not failed */
+    struct str oldest_served; /* of the last runs of those that are due, and not failed or stuck */
     bool has_pending;         /* whether there are any such */
 };
 
 /* nodes: the struct volume_node_runs of each, by name. view may be NULL. */
 void volume_verify_plan(struct volume_pass *x, const struct volume_view *view, const char *backup,
                         const struct map *nodes);
-void volume_verify_describe(struct volume_pass *x, const char *backup, struct json *status);
+void volume_verify_describe(struct volume_pass *x, const char *backup, const struct map *nodes,
+                            struct json *status);
 
 /* ---- volumes_check.c ---- */
 

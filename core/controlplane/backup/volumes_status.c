@@ -10,11 +10,13 @@
 #include "controlplane/backup/volumes_int.h"
 #include "controlplane/store/backup/backup.h"
 #include "lib/base/limits.h"
+#include "lib/codec/time.h"
 #include "lib/loop/loop.h"
 #include "lib/port/zone_dir.h"
 
 enum {
-    ASSIGN_WAIT_MS = 30 * 1000, /* then the run begins without the claims whose writes fail */
+    ASSIGN_WAIT_MS = 30 * 1000,  /* then the run begins without the claims whose writes fail */
+    STUCK_MS = 24 * 3600 * 1000, /* then its node's verification no longer waits for a claim */
     MAX_PREDECESSORS = 16,
 };
 
@@ -44,8 +46,10 @@ static void note_node(struct pass *p, const struct volume_claim *c)
         return;
     if (str_cmp(last, runs->newest) > 0)
         runs->newest = arena_str(a, last);
+    const int64_t now_ms = plan_now_s(p->x->plan) * 1000;
     if (volume_job_has_phase(c->job, "Succeeded") ||
-        volume_backup_has_phase(json_get(c->job, "status"), "Failed"))
+        volume_backup_has_phase(json_get(c->job, "status"), "Failed") ||
+        now_ms - time_text_ms(json_path_str(c->job, "spec.dueTime"), now_ms) > STUCK_MS)
         return;
     if (!runs->has_pending || str_cmp(last, runs->oldest_served) < 0)
         runs->oldest_served = arena_str(a, last);
@@ -90,7 +94,7 @@ static void visit(struct pass *p, const char *ns, const char *name)
     struct volume_pass x = *p->x;
     x.a = &scratch;
     const struct volume_claim c = volume_claim_examine(&x, p->view, p->name, ns, name);
-    const char *key = arena_printf(&scratch, "%s/%s/%s", ns, name, p->name);
+    const char *key = arena_printf(&scratch, "%s/%s/%s", p->name, ns, name);
     if (scratch.failed || map_has(&p->seen, c.key) ||
         ((c.entry || c.job) && map_set(&p->seen, c.key, p, NULL) < 0)) {
         p->x->a->failed |= !map_has(&p->seen, c.key);
@@ -198,7 +202,7 @@ static struct json *new_status(struct pass *p)
     if (p->truncated || json_path_bool(p->view->status, "truncated", false))
         json_set_bool(a, status, "truncated", true);
     put_predecessors(p, status);
-    volume_verify_describe(p->x, p->name, status);
+    volume_verify_describe(p->x, p->name, &p->nodes, status);
     return status;
 }
 

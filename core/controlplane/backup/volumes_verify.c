@@ -2,12 +2,14 @@
  * The Verify jobs of a Backup. See volumes_int.h.
  *
  * A node's job moves on once each of its claims has been backed up again or has failed. It does not
- * wait until none is due, which never happens if runs follow each other closely.
+ * wait until none is due, which never happens if runs follow each other closely. The job of a node
+ * without selected claims goes, unless it has found damage.
  */
 #include <stdlib.h>
 
 #include "controlplane/backup/volumes_int.h"
 #include "lib/base/limits.h"
+#include "lib/codec/time.h"
 
 enum { MAX_LISTED_REPOSITORIES = 200 };
 
@@ -44,6 +46,16 @@ static bool has_failed(const struct json *job)
     return volume_backup_has_phase(json_get(job, "status"), "Failed");
 }
 
+static bool is_damaged(const struct json *job)
+{
+    return json_path_bool(job, "status.damaged", false);
+}
+
+static bool has_claims(const struct map *nodes, const struct json *job)
+{
+    return map_has(nodes, json_path_str(job, "spec.nodeName"));
+}
+
 static void advance(struct volume_pass *x, const struct volume_view *view, const char *backup,
                     struct str node, const struct volume_node_runs *runs)
 {
@@ -64,9 +76,12 @@ static void advance(struct volume_pass *x, const struct volume_view *view, const
     struct json *spec = json_get(job, "spec");
     json_set_cstr(a, spec, "backupName", backup);
     json_set_str(a, spec, "nodeName", node);
+    char now[TIME_TEXT];
+    time_format(plan_now_s(x->plan) * 1000 * 1000, now);
+    json_set_cstr(a, spec, "dueTime", now);
     json_set_str(a, spec, "time", runs->newest);
     /* A part with damage is read again until it is intact. */
-    if (succeeded && !json_path_bool(job, "status.damaged", false))
+    if (succeeded && !is_damaged(job))
         json_set_i64(a, spec, "verifyPart", (json_path_i64(spec, "verifyPart", 0) + 1) & INT32_MAX);
     (exists ? volume_pass_update_job : volume_pass_create_job)(x, job);
 }
@@ -79,7 +94,8 @@ void volume_verify_plan(struct volume_pass *x, const struct volume_view *view, c
     struct str node;
     void *runs;
     for (size_t i = 0; i < jobs.count; i++)
-        if (!is_own(x, jobs.at[i]) || !map_has(nodes, json_path_str(jobs.at[i], "spec.nodeName")))
+        if (!is_own(x, jobs.at[i]) ||
+            !(has_claims(nodes, jobs.at[i]) || (view && is_damaged(jobs.at[i]))))
             volume_pass_delete_job(x, jobs.at[i]);
     for (map_iter_init(nodes, &it); view && map_iter_next(nodes, &it, &node, &runs);)
         advance(x, view, backup, node, runs);
@@ -87,7 +103,7 @@ void volume_verify_plan(struct volume_pass *x, const struct volume_view *view, c
 
 static bool is_problem(const struct json *job)
 {
-    return has_failed(job) || json_path_bool(job, "status.damaged", false);
+    return has_failed(job) || is_damaged(job);
 }
 
 static int problems_first(const void *a, const void *b)
@@ -98,7 +114,8 @@ static int problems_first(const void *a, const void *b)
                  : str_cmp(json_path_str(x, "spec.nodeName"), json_path_str(y, "spec.nodeName"));
 }
 
-void volume_verify_describe(struct volume_pass *x, const char *backup, struct json *status)
+void volume_verify_describe(struct volume_pass *x, const char *backup, const struct map *nodes,
+                            struct json *status)
 {
     struct arena *a = x->a;
     const struct verify_jobs jobs = jobs_of(x, backup);
@@ -116,7 +133,15 @@ void volume_verify_describe(struct volume_pass *x, const char *backup, struct js
         volume_set_message(a, entry, json_path_str(job, "status.message"));
         if (volume_job_last_run(job).n)
             json_set_str(a, entry, "time", volume_job_last_run(job));
-        if (json_path_bool(job, "status.damaged", false))
+        if (!volume_job_has_phase(job, "Succeeded") && json_path(job, "spec.dueTime"))
+            json_set_str(a, entry, "dueTime", json_path_str(job, "spec.dueTime"));
+        if (is_damaged(job))
             json_set_bool(a, entry, "damaged", true);
+        if (is_damaged(job) && !has_claims(nodes, job))
+            json_set_cstr(a, entry, "message",
+                          arena_printf(a,
+                                       "the node has no selected claim, so nothing verifies it "
+                                       "again. To acknowledge that: kubectl delete volumejob %s",
+                                       json_path_cstr(job, "metadata.name")));
     }
 }

@@ -1,4 +1,4 @@
-/* See volume_backups.h. One finding of each kind names the first claim, and counts the others. */
+/* See volume_backups.h. A finding names the first claim of a namespace, and counts the others. */
 #include "kube/health/volume_backups.h"
 
 #include "kube/volume/restore_point.h"
@@ -6,31 +6,47 @@
 #include "lib/codec/time.h"
 
 /* A first backup of a large volume takes hours. */
-enum { LATE_MS = 3600 * 1000, FIRST_LATE_MS = 24 * 3600 * 1000, NAMED_RESTORES = 20 };
+enum { LATE_MS = 3600 * 1000, FIRST_LATE_MS = 24 * 3600 * 1000 };
+enum { NAMED_NAMESPACES = 4, NAMED_RESTORES = 20 };
 
-struct claims {
+struct line {
     const struct json *first;
     unsigned count;
+    bool is_problem;
 };
 
-static void count(struct claims *c, const struct json *claim)
+struct claims {
+    struct line lines[NAMED_NAMESPACES + 1]; /* the last one also counts further namespaces */
+    size_t used;
+    unsigned total;
+};
+
+/* A status lists its claims by namespace. */
+static void count(struct claims *c, const struct json *claim, bool is_problem)
 {
-    if (!c->count++)
-        c->first = claim;
+    if (!c->used || (c->used <= NAMED_NAMESPACES &&
+                     !str_eq(json_path_str(c->lines[c->used - 1].first, "namespace"),
+                             json_path_str(claim, "namespace"))))
+        c->lines[c->used++].first = claim;
+    c->lines[c->used - 1].count++;
+    c->lines[c->used - 1].is_problem |= is_problem;
+    c->total++;
 }
 
-static void report(struct health_report *r, struct health_finding finding, const struct claims *c,
-                   const char *verb)
+static void report(struct health_report *r, const struct health_subject *subject,
+                   const char *reason, const struct claims *c, const char *verb)
 {
-    const char *message = json_path_cstr(c->first, "message");
-    if (!c->count)
-        return;
-    const char *more = c->count > 1 ? arena_printf(r->arena, " and %u more", c->count - 1) : "";
-    finding.since = json_path_cstr(c->first, "dueTime");
-    health_report_add(r, finding, "in the Backup %s, the backup of the claim %s/%s%s %s%s%s",
-                      json_path_cstr(finding.subject.object, "metadata.name"),
-                      json_path_cstr(c->first, "namespace"), json_path_cstr(c->first, "name"),
-                      more ? more : "", verb, message[0] ? ": " : "", message);
+    for (const struct line *l = c->lines; l < c->lines + c->used; l++) {
+        const char *message = json_path_cstr(l->first, "message");
+        const char *more = l->count > 1 ? arena_printf(r->arena, " and %u more", l->count - 1) : "";
+        health_report_add(r,
+                          (struct health_finding){*subject, l->is_problem, reason,
+                                                  json_path_cstr(l->first, "dueTime")},
+                          "in the Backup %s, the backup of the claim %s/%s%s %s%s%s",
+                          json_path_cstr(subject->object, "metadata.name"),
+                          json_path_cstr(l->first, "namespace"), json_path_cstr(l->first, "name"),
+                          more ? more : "", verb, message[0] ? ": " : "", message);
+    }
 }
 
 /* Before GATE_VOLUME_JOBS, a status has only the message. */
@@ -55,6 +71,11 @@ static bool is_held_up(const struct json *backup, const struct json *claim)
            !json_equal(json_get(claim, "time"), json_path(backup, "status.volumes.time"));
 }
 
+static int64_t late_ms(const struct health_report *r, const struct json *entry)
+{
+    return r->now_ms - time_text_ms(json_path_str(entry, "dueTime"), r->now_ms);
+}
+
 static void check_repositories(struct health_report *r, const struct health_subject *subject)
 {
     const char *name = json_path_cstr(subject->object, "metadata.name");
@@ -72,6 +93,13 @@ static void check_repositories(struct health_report *r, const struct health_subj
                               "in the Backup %s, the verification of node %s's repository has "
                               "failed: %s",
                               name, node, message);
+        else if (late_ms(r, e) > FIRST_LATE_MS)
+            health_report_add(r,
+                              (struct health_finding){*subject, true, "Verification overdue",
+                                                      json_path_cstr(e, "dueTime")},
+                              "in the Backup %s, the verification of node %s's repository is "
+                              "overdue, and old backups do not expire: see that node's log",
+                              name, node);
     }
 }
 
@@ -125,31 +153,26 @@ void health_volume_backups_check(struct health_report *r, const struct json *bac
 {
     const struct health_subject subject = {"machine.keelson.dev/v1alpha1", "Backup", backup};
     struct claims failed = {0}, late = {0}, warned = {0}, held = {0};
-    bool is_problem = false;
     for (const struct json *c = json_first(json_path(backup, "status.volumes.claims")); c;
          c = c->next) {
-        const int64_t late_ms = r->now_ms - time_text_ms(json_path_str(c, "dueTime"), r->now_ms);
-        if (volume_backup_has_phase(c, "Failed")) {
-            count(&failed, c);
-        } else if (late_ms > LATE_MS) {
-            count(&late, c);
-            is_problem |= late_ms > FIRST_LATE_MS || json_get(c, "time");
-        } else if (volume_backup_has_phase(c, "Succeeded") && json_get(c, "message")) {
-            count(&warned, c);
-        } else if (is_held_up(backup, c)) {
-            count(&held, c);
-        }
+        if (volume_backup_has_phase(c, "Failed"))
+            count(&failed, c, true);
+        else if (late_ms(r, c) > LATE_MS)
+            count(&late, c, late_ms(r, c) > FIRST_LATE_MS || json_get(c, "time"));
+        else if (volume_backup_has_phase(c, "Succeeded") && json_get(c, "message"))
+            count(&warned, c, false);
+        else if (is_held_up(backup, c))
+            count(&held, c, true);
     }
-    if (failed.count && json_path_i64(backup, "status.volumes.counts.failed", 0) > failed.count)
-        failed.count = (unsigned)json_path_i64(backup, "status.volumes.counts.failed", 0);
+    const int64_t unlisted =
+        json_path_i64(backup, "status.volumes.counts.failed", 0) - failed.total;
+    if (failed.used && unlisted > 0)
+        failed.lines[failed.used - 1].count += (unsigned)unlisted;
     check_repositories(r, &subject);
     check_selection(r, &subject);
-    report(r, (struct health_finding){subject, true, "Volume backup failed", NULL}, &failed,
-           "has failed");
-    report(r, (struct health_finding){subject, is_problem, "Volume backup overdue", NULL}, &late,
-           "is overdue");
-    report(r, (struct health_finding){subject, true, "Volume backup skipped", NULL}, &held,
+    report(r, &subject, "Volume backup failed", &failed, "has failed");
+    report(r, &subject, "Volume backup overdue", &late, "is overdue");
+    report(r, &subject, "Volume backup skipped", &held,
            "is skipped until you finish or delete a restore");
-    report(r, (struct health_finding){subject, false, "Volume backup warning", NULL}, &warned,
-           "has a warning");
+    report(r, &subject, "Volume backup warning", &warned, "has a warning");
 }

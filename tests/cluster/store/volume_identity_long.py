@@ -11,7 +11,7 @@ sys.path[:0] = [str(Path(__file__).resolve().parents[2] / "lib")]
 import hosts  # noqa: E402
 import pods  # noqa: E402
 from pods import same, thing  # noqa: E402
-from volume_backups import BACKUPS, NAMESPACE, NEVER, VERSION, shop_of  # noqa: E402
+from volume_backups import BACKUPS, NAMESPACE, NEVER, VERSION, in_shop, shop_of  # noqa: E402
 from waiting import retry, until  # noqa: E402
 
 
@@ -106,6 +106,36 @@ def an_older_run_is_a_problem_until_it_is_acknowledged(h: hosts.Hosts) -> None:
     h.api().delete(BACKUPS, "unfinished", "by-hand")
 
 
+def pods_that_name_thousands_of_claims_hold_up_no_backup(h: hosts.Hosts) -> None:
+    shop = shop_of(h)
+    for i in range(30):
+        pod = in_shop(pods.pod(f"greedy-{i}", "true", nodeName="node1"))
+        pod["spec"]["volumes"] = [{"name": f"v{j}", "persistentVolumeClaim": {"claimName": f"c{j}".ljust(253, "x")}} for j in range(4000)]
+        h.api().create(pod)
+    until(lambda: h.api().get("pod", "greedy-29", NAMESPACE)["status"], lambda status: "startTime" in status)
+    shop.back_up("daily", "data")
+    shop.verified("daily")
+    h.api().delete("pod", *(f"greedy-{i}" for i in range(30)), namespace=NAMESPACE)
+
+
+def damage_stays_a_problem_when_the_node_has_no_selected_claim_left(h: hosts.Hosts) -> None:
+    shop = shop_of(h)
+    add_backup(h, "worn", "four", verifyPercent=100)
+    shop.back_up("worn", "data")
+    shop.verified("worn")
+    for pack in Path(h.dir, "four").glob("*/data/*/*"):
+        pack.chmod(0o600)
+        pack.write_bytes(bytes(pack.stat().st_size))
+    write(h, "after the damage")
+    shop.trigger("worn")
+    until(lambda: shop.keelson("health", status=None), lambda report: "in the Backup worn, the repository of node node1 is damaged" in report)
+    h.api().patch(BACKUPS, "worn", {"spec": {"volumes": {"namespaces": ["none"]}}})
+    report = until(lambda: shop.keelson("health", status=None), lambda report: "the Backup worn selects no claim" in report)
+    h.api().delete("volumejob", report.split("To acknowledge that: kubectl delete volumejob ")[1].split()[0])
+    until(lambda: shop.keelson("health", status=None), lambda report: "damaged" not in report)
+    h.api().delete(BACKUPS, "worn")
+
+
 def other_teams_claims_hold_up_no_backup(h: hosts.Hosts) -> None:
     shop = shop_of(h)
     h.api().apply(thing("Namespace", "red"))
@@ -129,4 +159,5 @@ files: list[str] = []
 hosts.enter_namespace()
 sys.exit(hosts.run(hosts.Hosts(1, config="backup: {passphrase: twelve letters or more}\n"), [(step.__name__.replace("_", " "), step) for step in (
     a_backup_by_hand_is_restored_from_its_own_run, a_copy_of_the_cluster_is_never_taken_for_it, an_older_run_is_a_problem_until_it_is_acknowledged,
+    pods_that_name_thousands_of_claims_hold_up_no_backup, damage_stays_a_problem_when_the_node_has_no_selected_claim_left,
     other_teams_claims_hold_up_no_backup, a_selector_that_matches_nothing_is_a_note)]))

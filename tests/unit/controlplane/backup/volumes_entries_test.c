@@ -58,6 +58,16 @@ static void failures_come_first_and_namespaces_take_turns(void **state)
     assert_true(truncated);
 }
 
+static void the_failures_of_one_namespace_displace_no_other(void **state)
+{
+    bool truncated = false;
+    (void)state;
+    count = 0;
+    add("a", MANY, "Failed", "");
+    add("b", 10, "Succeeded", "");
+    assert_int_equal(listed_of(volume_entries_choose(all, count, &truncated), "b"), 10);
+}
+
 static void long_entries_leave_room_in_the_object(void **state)
 {
     char message[VOLUME_JOB_MESSAGE_BYTES] = {0};
@@ -77,6 +87,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(claims_without_data_displace_no_backup),
         cmocka_unit_test(failures_come_first_and_namespaces_take_turns),
+        cmocka_unit_test(the_failures_of_one_namespace_displace_no_other),
         cmocka_unit_test(long_entries_leave_room_in_the_object),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);

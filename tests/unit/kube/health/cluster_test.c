@@ -75,6 +75,10 @@ static void findings_begin_at_the_thresholds_of_the_manual(void **state)
          "Verification failed", ""},
         {HEALTH_BACKUPS, BACKUP("14", "volumes: {repositories: [{phase: Pending, damaged: true}]}"),
          "Repository damaged", ""},
+        {HEALTH_BACKUPS, BACKUP("14", "volumes: {repositories: [{dueTime: " JUNE("14") "}]}"), "",
+         ""},
+        {HEALTH_BACKUPS, BACKUP("14", "volumes: {repositories: [{dueTime: " JUNE("13") "}]}"),
+         "Verification overdue", ""},
         {HEALTH_BACKUPS, SELECTING("Removed"), "", "No claim selected"},
         {HEALTH_BACKUPS, SELECTING("Waiting"), "", ""},
         {HEALTH_VOLUME_RESTORES, "status: {phase: Failed}", "Volume restore failed", ""},
@@ -119,6 +123,23 @@ static void the_excess_is_counted(void **state)
         json_count(assess(HEALTH_VOLUME_RESTORES, "status: {phase: Failed}", 99, 0).problems), 21);
 }
 
+#define FAILED_IN(namespace) "{namespace: " namespace ", name: data, phase: Failed},"
+
+static void the_failed_backups_of_one_namespace_hide_no_other(void **state)
+{
+    (void)state;
+    const struct health_report r =
+        assess(HEALTH_BACKUPS,
+               BACKUP("14", "volumes: {counts: {failed: 9}, claims: [" FAILED_IN("a") FAILED_IN("a")
+                                FAILED_IN("b") FAILED_IN("c") FAILED_IN("d") FAILED_IN("e")
+                                    FAILED_IN("f") "]}"),
+               1, 0);
+    assert_int_equal(json_count(r.problems), 5);
+    expect_text(json_path_cstr(json_at(r.problems, 0), "message"), "a/data and 1 more has failed");
+    expect_text(json_path_cstr(json_at(r.problems, 1), "message"), "b/data has failed");
+    expect_text(json_path_cstr(json_at(r.problems, 4), "message"), "e/data and 3 more has failed");
+}
+
 static const struct json *notes_on_node_b(const char *member)
 {
     struct health_cluster c;
@@ -146,6 +167,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(findings_begin_at_the_thresholds_of_the_manual),
         cmocka_unit_test(the_excess_is_counted),
+        cmocka_unit_test(the_failed_backups_of_one_namespace_hide_no_other),
         cmocka_unit_test(a_control_plane_node_that_is_no_member_is_named),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);
