@@ -61,9 +61,15 @@ static void show_restore(const struct restore *r, const struct target *t, FILE *
         terminal_line(to, "  It is of an earlier volume of this claim, %s.",
                       json_path_cstr(point, "volumeName"));
     if (json_get(status, "replaced"))
-        terminal_line(to, "  Afterwards, the restore of %s can no longer be undone.",
+        terminal_line(to,
+                      "  The restore of %s can no longer be undone once this one has needed its "
+                      "space, or has succeeded.",
                       json_path_cstr(status, "replaced.time"));
-    if (json_path_bool(status, "undoable", false))
+    if (json_get(status, "undoLimitBytes"))
+        terminal_line(to,
+                      "  This can be undone for a day, but only if the backup has at most %lldMi.",
+                      (long long)(json_path_i64(status, "undoLimitBytes", 0) >> 20));
+    else if (json_path_bool(status, "undoable", false))
         terminal_line(to, "  This can be undone for a day.");
     else
         terminal_line(to, "  Warning: this cannot be undone, because the node lacks the space to "

@@ -4,6 +4,7 @@ Quotas need the appliance's kernel: see tests/boot/volume_undo_long.py."""
 
 import json
 import os
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -26,8 +27,8 @@ SECRETS = "backup: {passphrase: twelve letters or more}\nencryption: {recovery_p
 class Host(hosts.Hosts):
     def __init__(self) -> None:
         super().__init__(1)
-        self.bulk, self.image = Path(self.dir, "bulk"), Path(self.dir, "bulk.img")
-        self.config = f"{SECRETS}storage: {{data_disks: {{bulk: {{mount_point: {self.bulk}}}}}}}\n"
+        self.image = Path(self.dir, "bulk.img")
+        self.config = f"{SECRETS}storage: {{data_disks: {{bulk: {{mount_point: {self.dir}/bulk}}, huge: {{mount_point: {self.dir}/huge}}}}}}\n"
         self.backed_up = ""  # what LIST prints
 
     @property
@@ -62,14 +63,20 @@ def beside(volume: Path) -> list[str]:
     return sorted(path.name.removeprefix(volume.name) for path in volume.parent.glob(f"{volume.name}*/"))
 
 
+def mount_disk(path: Path, size: int) -> None:
+    image = path.with_suffix(".img")
+    path.mkdir()
+    image.touch()
+    os.truncate(image, size)
+    subprocess.run(["/sbin/mkfs.ext4", "-qF", "-b4096", "-m0", "-N20000", "-Elazy_journal_init", "-O", "encrypt", image], check=True)
+    if subprocess.run(["mount", "-o", "loop", image, path]).returncode:
+        raise hosts.Unsupported("this machine cannot mount ext4 from a file")
+
+
 def volumes_are_backed_up(h: Host) -> None:
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=300m", "target", TARGET], check=True)
-    h.bulk.mkdir()
-    h.image.touch()
-    os.truncate(h.image, 200 << 20)
-    subprocess.run(["/sbin/mkfs.ext4", "-qF", "-b4096", "-m0", "-O", "encrypt", h.image], check=True)
-    if subprocess.run(["mount", "-o", "loop", h.image, h.bulk]).returncode:
-        raise hosts.Unsupported("this machine cannot mount ext4 from a file")
+    mount_disk(Path(h.dir, "bulk"), 200 << 20)
+    mount_disk(Path(h.dir, "huge"), 20 << 30)
     pods.boot(h)
     data_disks.Node(h.api()).wait_disk("bulk", "Ready")
     erased = storage_class("erased")
@@ -172,8 +179,8 @@ def it_gives_way_when_space_is_short_and_the_restore_says_so_first(h: Host) -> N
     h.run("large", "yes | head -c 65000000 >/v/file && sync")
     h.shop.back_up("daily", "large")
     assert preview(h.shop, "large", backupName="daily")["undoable"]
-    for _ in range(2):
-        restore(h.shop, "large", backupName="daily")
+    assert "This can be undone for a day." in h.shop.restore("large", "daily")
+    assert "has needed its space" in h.shop.restore("large", "daily")
     h.wait_purge("shop/large, has been purged: another restore needed its space")
     same(beside(h.path("large")), ["", "+replaced-2+deleted"])
     h.shop.claim("other", "80Mi", storageClassName="secret")
@@ -182,6 +189,20 @@ def it_gives_way_when_space_is_short_and_the_restore_says_so_first(h: Host) -> N
     assert not preview(h.shop, "large", backupName="daily").get("undoable")
     for claim in "large", "other":
         h.delete(claim)
+
+
+def a_claim_that_fills_its_disk_is_told_how_large_the_backup_may_be(h: Host) -> None:
+    """What is kept gives way once less than 8Gi are free."""
+    h.api().apply(storage_class("huge", disk="huge"))
+    h.shop.claim("wide", "17Gi", storageClassName="huge")
+    h.run("wide", FILL)
+    h.shop.back_up("daily", "wide")
+    assert "This can be undone for a day." in h.shop.restore("wide", "daily", "--dry-run")
+    subprocess.run(["fallocate", "--length", "4G", f"{h.dir}/huge/other"], check=True)
+    free = shutil.disk_usage(f"{h.dir}/huge").free >> 20
+    said = until(lambda: h.shop.restore("wide", "daily", "--dry-run"), lambda said: "only if the backup has at most" in said)
+    assert abs(int(said.split("at most ")[1].split("Mi")[0]) - (free - 8192)) <= 1, said
+    h.delete("wide")
 
 
 # ---- another data directory ----
@@ -246,4 +267,5 @@ sys.exit(hosts.run(Host(), [(step.__name__.replace("_", " "), step) for step in 
     volumes_are_backed_up, a_restore_is_undone_and_redone_in_every_class, so_is_that_of_a_path_and_other_files_stay,
     the_undo_of_a_path_that_was_absent_removes_it, what_is_kept_is_shown_but_is_no_deleted_volume, it_outlasts_a_restart_but_not_its_day,
     it_goes_with_its_volume, a_volume_that_was_never_used_has_nothing_to_keep, it_gives_way_when_space_is_short_and_the_restore_says_so_first,
+    a_claim_that_fills_its_disk_is_told_how_large_the_backup_may_be,
     a_cluster_is_restored_into_another_data_directory, its_volume_is_backed_up_repaired_and_deleted_there, a_path_that_was_not_provisioned_is_refused)]))

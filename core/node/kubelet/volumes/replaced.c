@@ -170,16 +170,17 @@ bool replaced_is_kept_by(struct node *n, const struct json *volume, const char *
            str_is(json_path_str(record, "request"), request);
 }
 
-bool replaced_would_keep(struct node *n, const struct json *volume)
+int64_t replaced_keep_limit(struct node *n, const struct json *volume)
 {
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    return !storage_annotation(volume, STORAGE_LOCAL_MADE).n ||
-           volume_space_could_keep(n->volume_space, disks_volume_path(n, &a, volume),
+    if (!storage_annotation(volume, STORAGE_LOCAL_MADE).n)
+        return INT64_MAX;
+    return volume_space_keep_limit(n->volume_space, disks_volume_path(n, &a, volume),
                                    storage_volume_size(volume));
 }
 
-void replaced_make_room(struct node *n, const struct json *volume, const char *request)
+bool replaced_make_room(struct node *n, const struct json *volume, const char *request)
 {
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_REQUEST_ARENA);
@@ -187,11 +188,12 @@ void replaced_make_room(struct node *n, const struct json *volume, const char *r
     struct deleted_disk *disk = deleted_disk_of(n->deleted_volumes, str_of(path));
     struct deleted_volume *v;
     if (!disk || replaced_is_kept_by(n, volume, request))
-        return;
+        return false;
     LIST_EACH (v, &disk->volumes, link)
-        if (replaced_belongs_to(v, path)) {
+        if (replaced_belongs_to(v, path) && !v->purge_reason) {
             v->purge_reason = "another restore needed its space";
             deleted_disk_proceed(disk);
-            return;
+            return true;
         }
+    return false;
 }

@@ -31,11 +31,13 @@ void replaced_cancel(struct node *n, void *ctx); /* no `done` with it runs; the 
 
 /* {time, path} of what an undo would bring back, in the arena; or NULL. */
 struct json *replaced_describe(struct node *n, struct arena *a, const struct json *volume);
-/* Whether the disk is expected to have the space to keep the volume's present data as well. */
-bool replaced_would_keep(struct node *n, const struct json *volume);
+/* The most restored data beside which the disk is expected to keep the volume's present data; or
+ * -1. */
+int64_t replaced_keep_limit(struct node *n, const struct json *volume);
 /* Whether that request was the last to complete, and what it has replaced is still kept. */
 bool replaced_is_kept_by(struct node *n, const struct json *volume, const char *request);
-/* After a restore has lacked space: purges the oldest that the volume's earlier ones have kept. */
-void replaced_make_room(struct node *n, const struct json *volume, const char *request);
+/* After a restore has lacked space: purges the oldest that the volume's earlier ones have kept,
+ * before any later call. False: there is nothing more to purge. */
+bool replaced_make_room(struct node *n, const struct json *volume, const char *request);
 
 #endif

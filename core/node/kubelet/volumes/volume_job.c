@@ -55,8 +55,9 @@ static void finish(struct volume_job *j)
 /* What an earlier attempt has said goes, except for what describes the last success. */
 static struct json *status_patch(struct arena *a, const struct json *job, const struct json *result)
 {
-    static const char *const transient[] = {"message", "missing",  "omittedPoints", "point",
-                                            "points",  "replaced", "reason",        "undoable"};
+    static const char *const transient[] = {"message", "missing",  "omittedPoints",
+                                            "point",   "points",   "replaced",
+                                            "reason",  "undoable", "undoLimitBytes"};
     struct json *patch = json_new(a, JSON_OBJECT);
     struct json *status = json_set(a, patch, "status", json_clone(a, result));
     json_set_path(a, patch, "metadata.uid", json_clone(a, json_path(job, "metadata.uid")));

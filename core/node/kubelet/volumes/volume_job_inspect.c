@@ -141,7 +141,10 @@ static void put_undo(struct volume_job *j, struct json *status)
     struct json *replaced = volume ? replaced_describe(j->node, &j->arena, volume) : NULL;
     if (replaced)
         json_set(&j->arena, status, "replaced", replaced);
-    json_set_bool(&j->arena, status, "undoable", volume && replaced_would_keep(j->node, volume));
+    const int64_t limit = volume ? replaced_keep_limit(j->node, volume) : -1;
+    json_set_bool(&j->arena, status, "undoable", limit >= 0);
+    if (limit > 0 && limit < storage_volume_size(volume))
+        json_set_i64(&j->arena, status, "undoLimitBytes", limit);
 }
 
 /* A VolumeRestore without a point is retried, since its backup may still come. */

@@ -88,6 +88,14 @@ static void discarded(void *ctx, int rc, const char *message)
     volume_job_fail(j, -j->failure.code, j->failure.text);
 }
 
+static void retry(void *ctx, int rc, const char *message)
+{
+    (void)rc;
+    (void)message;
+    volume_job_end(ctx, "Pending",
+                   "the node has purged what an earlier restore replaced, to make room");
+}
+
 static void commit(struct volume_job *j)
 {
     if (json_path_bool(j->point, "incomplete", false) && !json_get(j->results[0], "message"))
@@ -102,14 +110,14 @@ static void staged(void *ctx, const struct operation_result *r)
 {
     struct volume_job *j = ctx;
     const char *part = json_path_cstr(j->arguments, "part");
-    if (r->rc == -E_NO_SPACE && !j->canceled)
-        replaced_make_room(j->node, j->volume, text_of(j, "spec.restoreUID"));
+    const bool made_room = r->rc == -E_NO_SPACE && !j->canceled &&
+                           replaced_make_room(j->node, j->volume, text_of(j, "spec.restoreUID"));
     if (r->rc == -E_BUSY) {
         volume_job_fail(j, r->rc, r->message);
     } else if (r->rc < 0 || j->canceled) {
         err_set(&j->failure, r->rc < 0 ? -r->rc : E_GONE, "the volume is unchanged: %s",
                 r->message);
-        replaced_discard(j->node, j->volume, part, discarded, j);
+        replaced_discard(j->node, j->volume, part, made_room ? retry : discarded, j);
     } else {
         add_warning(j, json_path_cstr(r->body, "warning"));
         commit(j);

@@ -193,13 +193,17 @@ static int64_t room_bytes(const struct disk *d)
     return d->space.available_bytes - (d->id[0] ? 0 : keep(d->owner, DISK_BYTES));
 }
 
+static int64_t headroom_bytes(const struct disk *d)
+{
+    const int64_t size = d->space.available_bytes + d->space.filled_bytes + d->deleted_bytes;
+    return clamp(size / HEADROOM_SHARE, MIN_HEADROOM_BYTES, INT64_MAX);
+}
+
 /* Deleted volumes give way to what is granted, but on a large disk only as it is being filled: a
  * claim that is created again must not erase its predecessor while it is still empty. */
 static int64_t lacking_for_grants(const struct disk *d)
 {
-    const int64_t size = d->space.available_bytes + d->space.filled_bytes + d->deleted_bytes;
-    const int64_t headroom = clamp(size / HEADROOM_SHARE, MIN_HEADROOM_BYTES, INT64_MAX);
-    return clamp(promised_bytes(d), 0, headroom) - room_bytes(d);
+    return clamp(promised_bytes(d), 0, headroom_bytes(d)) - room_bytes(d);
 }
 
 static void reclaim_for_grants(struct disk *d)
@@ -390,12 +394,12 @@ bool volume_space_reclaim(struct volume_space *s, enum disk_unit unit, int64_t a
            deleted_volumes_reclaim(s->node->deleted_volumes, s->node->o.volumes_dir, unit, amount);
 }
 
-bool volume_space_could_keep(const struct volume_space *s, const char *path, int64_t size_bytes)
+int64_t volume_space_keep_limit(const struct volume_space *s, const char *path, int64_t size_bytes)
 {
     const struct str id = data_disk_id_of_volume(str_of(path));
     const struct disk *d = id.n ? map_get(&s->data_disks, id) : &s->system;
     if (!d || !d->measured)
-        return false;
+        return -1;
     const struct disk_space *space = &d->space;
     /* Whatever has been written since the measurement may be in this volume. */
     const int64_t written =
@@ -406,7 +410,11 @@ bool volume_space_could_keep(const struct volume_space *s, const char *path, int
     const bool spares_host_paths =
         space->host[DISK_BYTES] < 0 || space->host_room_bytes - needed >= low_host_room_bytes(s) ||
         min_host_bytes(s) - space->host[DISK_BYTES] >= low_host_room_bytes(s);
-    return spares_host_paths && lacking_for_grants(d) + needed <= 0;
+    if (!spares_host_paths || lacking_for_grants(d) + needed > 0)
+        return -1;
+    if (promised_bytes(d) + needed <= room_bytes(d))
+        return INT64_MAX;
+    return room_bytes(d) - headroom_bytes(d) + d->deleted_bytes - written;
 }
 
 void volume_space_refresh(struct volume_space *s)

@@ -30,10 +30,10 @@ void volume_space_refresh(struct volume_space *s);
 void volume_space_invalidate(struct volume_space *s);
 /* deleted_volumes_reclaim for the system disk. Also true until it is known whether it has any. */
 bool volume_space_reclaim(struct volume_space *s, enum disk_unit unit, int64_t amount);
-/* Whether a volume of that size could be replaced by as much other data, and be kept, if the
- * deleted volumes in its directory went first. It assumes that the volume is as full as it can be.
- */
-bool volume_space_could_keep(const struct volume_space *s, const char *path, int64_t size_bytes);
+/* The most data that could replace a volume of that size while its present data is kept, if the
+ * deleted volumes in its directory went first; -1 if that is less than it may have now. It assumes
+ * that the volume is as full as it can be. */
+int64_t volume_space_keep_limit(const struct volume_space *s, const char *path, int64_t size_bytes);
 /* Adds the capacities to a Node, or to a patch of it. */
 void volume_space_annotate(const struct volume_space *s, struct arena *a, struct json *node);
 

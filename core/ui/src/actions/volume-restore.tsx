@@ -12,7 +12,7 @@ import { Facts, LoadErrors, Notice, Select } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
 import { TextField } from "../components/fields";
 import { type Entry, originOf, pointText, savedEntries } from "../model/backups";
-import { formatTime, join } from "../model/format";
+import { formatBytes, formatTime, join } from "../model/format";
 import { objectHref } from "../router";
 
 const OTHER_TIME = "other";
@@ -173,12 +173,14 @@ function Replacement({
   point?: RestorePoint;
 }): VNode {
   const bound = Boolean(claim?.spec.volumeName);
-  const { undoable, replaced } = job?.status ?? {};
+  const { undoable, undoLimitBytes, replaced } = job?.status ?? {};
+  const condition = undoLimitBytes ? `, if the backup has at most ${formatBytes(undoLimitBytes)}` : "";
   return (
     <>
       <p>
         {point ? `The backup of ${formatTime(point.time)}` : "This"} replaces{" "}
-        {part || "all files of the volume"}. {bound && undoable && "That can be undone for a day. "}
+        {part || "all files of the volume"}.{" "}
+        {bound && undoable && `That can be undone for a day${condition}. `}
         {replaced && `The restore of ${formatTime(replaced.time)} can then no longer be undone. `}
         {bound && !job && "Do not count on an undo. "}
         {bound

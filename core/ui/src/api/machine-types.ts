@@ -121,6 +121,7 @@ interface VolumeJobStatus extends Progress {
   points: RestorePoint[];
   omittedPoints: number;
   undoable: boolean;
+  undoLimitBytes: number;
   replaced: { time: string; path?: string };
 }
 
