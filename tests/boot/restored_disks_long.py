@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
-"""A machine loses its system disk. The restored cluster imports its data disk, which has a volume and the lost one's repository."""
+"""A machine loses its system disk, twice. The restored cluster regains its data disk, which has an encrypted volume and the lost
+one's repository."""
 
 import os
+import re
 import sys
 from pathlib import Path
 
@@ -10,12 +12,13 @@ import cluster  # noqa: E402
 import data_disks  # noqa: E402
 import steps  # noqa: E402
 from pc import MIB, Disk, Pc, run  # noqa: E402
-from pods import same, thing  # noqa: E402
+from pods import events, same, thing  # noqa: E402
 from volume_backups import NAMESPACE, NEVER, VERSION, Shop  # noqa: E402
 from waiting import retry, until  # noqa: E402
 
 SECONDS = 600
-CONFIG = "backup: {passphrase: twelve letters or more}\nstorage: {data_disks: {bulk: {disk: {serial: BULK}}}}\n"
+DISKS = "storage: {data_disks: {bulk: {disk: {serial: BULK}}}}\n"
+CONFIG = "backup: {passphrase: twelve letters or more}\n" + DISKS
 
 
 class Machine(Pc):
@@ -25,10 +28,23 @@ class Machine(Pc):
         self.shop = Shop(self.api(), str(self.build / "keelson"), str(self.kubeconfig()))
         self.backup, self.run_time = self.dir / "cluster.backup", ""
 
-    def boot(self) -> None:
-        self.launch(f"{self.system.drive('virtio-blk-pci')} {self.bulk.drive('virtio-blk-pci,serial=BULK')}")
+    def boot(self, with_bulk: bool = True) -> None:
+        self.launch(f"{self.system.drive('virtio-blk-pci')} {self.bulk.drive('virtio-blk-pci,serial=BULK') if with_bulk else ''}")
         self.wait_ready()
-        self.load_images("busybox")
+        if with_bulk:
+            self.load_images("busybox")
+
+    def restore(self) -> None:
+        run("cp", "--sparse=always", self.build / self.flashed_image, self.system.path)
+        run(self.build / "keelson", "restore", self.backup, "--image", self.system.path, "--config", self.dir / "node1/keelson.yaml")
+        os.truncate(self.system.path, 2048 * MIB)
+
+    def configure(self, name: str, **config: object) -> None:
+        self.api().apply(thing("NodeConfiguration", name, VERSION, spec={"nodeName": "node1", "config": config}))
+
+    def wait_applied(self, name: str) -> None:
+        until(lambda: self.api().get("nodeconfiguration", name)["status"]["conditions"],
+              lambda conditions: any((c["type"], c["status"]) == ("Applied", "True") for c in conditions), SECONDS)
 
     @property
     def node(self) -> data_disks.Node:
@@ -54,21 +70,44 @@ def volumes_on_both_disks_are_backed_up_to_the_data_disk(m: Machine) -> None:
 
 
 def a_new_system_disk_gets_the_lost_volume_and_leaves_the_other(m: Machine) -> None:
-    run("cp", "--sparse=always", m.build / m.flashed_image, m.system.path)
-    run(m.build / "keelson", "restore", m.backup, "--image", m.system.path, "--config", m.dir / "node1/keelson.yaml")
-    os.truncate(m.system.path, 2048 * MIB)
+    m.restore()
     m.boot()
-    disk = {"disk": {"serial": "BULK"}, "import": m.node.wait_disk("bulk", "Refused", "set import")["id"]}
-    m.api().apply(thing("NodeConfiguration", "disks", VERSION, spec={"nodeName": "node1", "config": {"storage": {"data_disks": {"bulk": disk}}}}))
-    m.node.wait_disk("bulk", "Ready")
+    # The backup's status says Ready too, so the pod is what shows that the disk is back.
+    until(lambda: m.node.disks()["bulk"]["phase"] == "Refused" or m.shop.run("app", "true") == "", seconds=SECONDS)
+    same(m.node.disks()["bulk"].get("message"), None)
     same(retry(lambda: m.shop.run("app", "cat /v/state /w/state"), SECONDS).split(), ["before", "after"])
+    assert "set wipe" not in events(m.api(), "node1")
     [restore] = m.api().list("volumerestores", namespace=NAMESPACE)
     same((restore["metadata"]["name"], restore["status"]["point"]["time"], restore["status"].get("reason")), ("data", m.run_time, None))
 
 
 def it_backs_up_to_the_same_disk_again(m: Machine) -> None:
+    m.configure("disks", storage={"data_disks": {"bulk": {"disk": {"serial": "BULK"}}}})
+    m.wait_applied("disks")
     m.shop.back_up("daily", "data", "archive", seconds=SECONDS)
     m.shop.verified("daily")
+
+
+def a_disk_of_a_node_configuration_returns_after_a_power_cut(m: Machine) -> None:
+    """With a new recovery passphrase, as from the setup page."""
+    disk_id = m.node.wait_disk("bulk", "Ready")["id"]
+    m.backup.unlink()
+    m.shop.keelson("backup", "--from", "daily", str(m.backup))
+    m.kill()
+    file = m.dir / "node1/keelson.yaml"
+    file.write_text(re.sub(r"(recovery_passphrase: ).*", r"\1another recovery passphrase", file.read_text().replace(DISKS, "")))
+    m.restore()
+    m.boot(with_bulk=False)
+    same(m.node.wait_disk("bulk", "Missing").get("id"), disk_id)
+    m.wait_applied("disks")  # a power cut would end its trial
+    m.boot()
+    same(m.node.wait_disk("bulk", "Ready")["id"], disk_id)
+
+
+def the_old_passphrase_opens_its_encrypted_volume(m: Machine) -> None:
+    until(lambda: str(m.api().get("node", "node1")["metadata"]["annotations"]), lambda text: "Set encryption.previous_passphrase" in text, SECONDS)
+    m.configure("previous-passphrase", encryption={"previous_passphrase": (m.dir / "node1/recovery-passphrase.txt").read_text().strip()})
+    same(retry(lambda: m.shop.run("app", "cat /v/state /w/state"), SECONDS).split(), ["before", "after"])
 
 
 def main() -> int:
@@ -76,7 +115,8 @@ def main() -> int:
     try:
         if all(steps.attempt(step.__name__.replace("_", " "), step, m)
                for step in (volumes_on_both_disks_are_backed_up_to_the_data_disk, a_new_system_disk_gets_the_lost_volume_and_leaves_the_other,
-                            it_backs_up_to_the_same_disk_again)):
+                            it_backs_up_to_the_same_disk_again, a_disk_of_a_node_configuration_returns_after_a_power_cut,
+                            the_old_passphrase_opens_its_encrypted_volume)):
             return 0
         print("".join(f"# {line}\n" for line in m.console().splitlines()[-40:]))
         return 1

@@ -10,11 +10,15 @@
  *
  * The status is also read during a long step. A step that fails is retried after a growing pause,
  * and its message stands for the disk meanwhile.
+ *
+ * After a restore or a reinstallation, only status.dataDisks still says which disks are this
+ * node's. So it is not replaced until the appliance has stored their IDs.
  */
 #include <stdlib.h>
 
 #include "lib/base/backoff.h"
 #include "lib/base/limits.h"
+#include "lib/base/log.h"
 #include "lib/base/map.h"
 #include "lib/base/str_buffer.h"
 #include "machine/agent/data_disks_annotation.h"
@@ -39,12 +43,17 @@ struct failure {
     struct backoff backoff;
 };
 
+enum former_state { FORMER_UNREAD, FORMER_DUE, FORMER_SENT, FORMER_DONE };
+
 struct data_disks {
     struct machine_agent *agent;
     const struct machine_agent_options *options;
     const struct json *configured;
     struct arena arena;     /* of `published` */
     struct json *published; /* NULL: not known yet */
+    enum former_state former;
+    struct arena arguments_arena;
+    struct json *arguments; /* of each poll; or NULL */
     struct node_writer annotation;
     struct map failures; /* by name */
     struct loop_timer poll;
@@ -211,6 +220,26 @@ static struct json *describe(struct data_disks *d, struct arena *a, const struct
     return disk;
 }
 
+/* A former disk is refused until it is known as one. No event may advise to wipe it. */
+static void warn_unavailable(struct data_disks *d, const struct json *disk)
+{
+    const char *name = json_path_cstr(disk, "name"), *message = json_path_cstr(disk, "message");
+    if (has_phase(disk, "Refused") && d->former != FORMER_DONE)
+        log_info("data disk \"%s\", unless the cluster knows it: %s", name, message);
+    else
+        machine_agent_event(d->agent, true, "DataDiskUnavailable", "data disk \"%s\": %s", name,
+                            message);
+}
+
+static void finish_former(struct data_disks *d)
+{
+    d->former = FORMER_DONE;
+    for (const struct json *disk = json_first(d->published); disk; disk = disk->next)
+        if (has_phase(disk, "Refused"))
+            warn_unavailable(d, disk);
+    machine_agent_wake(d->agent, 0);
+}
+
 static void announce(struct data_disks *d, const struct json *disk)
 {
     const char *name = json_path_cstr(disk, "name"), *message = json_path_cstr(disk, "message");
@@ -221,8 +250,7 @@ static void announce(struct data_disks *d, const struct json *disk)
     if (has_phase(disk, "Ready"))
         machine_agent_event(d->agent, false, "DataDiskReady", "data disk \"%s\" is ready", name);
     else if (has_phase(disk, "Missing") || has_phase(disk, "Refused") || has_phase(disk, "Failed"))
-        machine_agent_event(d->agent, true, "DataDiskUnavailable", "data disk \"%s\": %s", name,
-                            message);
+        warn_unavailable(d, disk);
 }
 
 static void publish(struct data_disks *d, const struct json *found)
@@ -279,9 +307,11 @@ static void polled(void *ctx, const struct operation_result *r)
         publish(d, found);
     else if (!is_passing(r->rc))
         publish(d, all_failed(d, &a, r->message));
+    if (d->former == FORMER_SENT && !is_passing(r->rc))
+        finish_former(d);
     if (due)
         prepare(d, &a, due);
-    d->active = r->rc < 0 || json_count(found);
+    d->active = r->rc < 0 || json_count(found) || d->former == FORMER_DUE;
     const int64_t poll_ms = backoff_next_exact(&d->poll_backoff, POLL_MIN_MS, max_poll_ms(d));
     if (d->active)
         loop_timer_set(d->options->loop, &d->poll, d->poll_again ? 0 : poll_ms);
@@ -292,18 +322,59 @@ static void poll_status(void *ctx)
 {
     struct data_disks *d = ctx;
     const struct machine_operations *o = &d->options->operations;
-    const int rc = o->request(o->self, OPERATION_DATA_DISKS_STATUS, NULL, -1, polled, d);
+    const int rc = o->request(o->self, OPERATION_DATA_DISKS_STATUS, d->arguments, -1, polled, d);
     d->polling = rc == 0;
+    if (d->polling && d->former == FORMER_DUE)
+        d->former = FORMER_SENT;
     if (rc < 0)
         loop_timer_set(d->options->loop, &d->poll, POLL_MIN_MS);
+}
+
+/* In other phases, the ID may be that of a foreign disk. */
+static struct str own_id(const struct json *disk)
+{
+    const bool is_own = has_phase(disk, "Ready") || has_phase(disk, "Missing") ||
+                        has_phase(disk, "Mounting") || has_phase(disk, "Checking");
+    return is_own ? json_path_str(disk, "id") : STR("");
+}
+
+static void read_former(struct data_disks *d, const struct json *machine)
+{
+    struct arena *a = &d->arguments_arena;
+    struct json *arguments = NULL;
+    for (const struct json *disk = json_first(json_path(machine, "status.dataDisks")); disk;
+         disk = disk->next) {
+        const struct str name = json_path_str(disk, "name"), id = own_id(disk);
+        if (!id.n || str_eq(id, own_id(find(d->published, name))))
+            continue;
+        arguments = arguments ? arguments : json_new(a, JSON_OBJECT);
+        json_set_str(a, json_object_at(a, arguments, "former"), name.p, id);
+    }
+    if (a->failed) {
+        arena_done(a);
+        arena_init(a, LIMIT_RECONCILE_ARENA);
+        machine_agent_wake(d->agent, POLL_MIN_MS);
+        return;
+    }
+    if (!arguments) {
+        finish_former(d);
+        return;
+    }
+    d->arguments = arguments;
+    d->former = FORMER_DUE;
+    d->active = true;
+    poll_in(d, 0);
 }
 
 static void sync_data_disks(void *self, const struct json *machine, const struct json *node)
 {
     struct data_disks *d = self;
+    if (d->former == FORMER_UNREAD)
+        read_former(d, machine);
     if (d->published) {
-        machine_agent_set_status(d->agent, "dataDisks",
-                                 json_count(d->published) ? d->published : NULL);
+        if (d->former == FORMER_DONE)
+            machine_agent_set_status(d->agent, "dataDisks",
+                                     json_count(d->published) ? d->published : NULL);
         data_disks_annotation_sync(&d->annotation, d->agent, d->published, node);
     } else if (!d->active &&
                (json_path(machine, "status.dataDisks") || data_disks_annotation_of(node).n)) {
@@ -331,6 +402,8 @@ static int start(struct machine_agent *agent, void **ret_self)
     d->configured = json_path(d->options->settings, "storage.data_disks");
     d->active = json_count(d->configured);
     arena_init(&d->arena, LIMIT_RECONCILE_ARENA);
+    arena_init(&d->arguments_arena, LIMIT_RECONCILE_ARENA);
+    d->former = d->options->appliance ? FORMER_UNREAD : FORMER_DONE;
     loop_timer_init(&d->poll, poll_status, d);
     poll_in(d, 0);
     *ret_self = d;
@@ -345,6 +418,7 @@ static void stop(void *self)
     node_writer_done(&d->annotation);
     map_done(&d->failures, mem_free);
     arena_done(&d->arena);
+    arena_done(&d->arguments_arena);
     mem_free(d);
 }
 

@@ -13,6 +13,11 @@ static bool is_bound(const char *id, const struct data_disk_request *r)
     return id[0] && cstr_eq(id, r->bound_id);
 }
 
+static bool is_own(const char *id, const struct data_disk_request *r)
+{
+    return is_bound(id, r) || (id[0] && cstr_eq(id, r->former_id));
+}
+
 static bool may_be_copy(const struct data_disk_candidate *d, const struct data_disk_request *r)
 {
     return !r->selector_changed && is_bound(d->id, r) && !cstr_eq(d->serial, r->bound_serial);
@@ -42,7 +47,7 @@ const struct data_disk_candidate *data_disk_choose(const struct data_disk_candid
         add(&system, d, d->is_system && matches(d, r));
         add(&matching, d, !d->is_system && matches(d, r));
         add(&bound, d, !d->is_system && is_bound(d->id, r));
-        add(&both, d, !d->is_system && is_bound(d->id, r) && matches(d, r));
+        add(&both, d, !d->is_system && is_own(d->id, r) && matches(d, r));
     }
     if (both.count == 1)
         return both.last;
@@ -121,9 +126,10 @@ static void explain(const struct data_disk_candidate *d, const struct data_disk_
     else
         err_set(&decision->refusal, E_EXISTS, "%s is blank. To use it instead, set wipe: %s%s",
                 d->path, decision->wipe_code, stale);
-    if (r->bound_id[0])
+    const char *expected = r->bound_id[0] ? r->bound_id : r->former_id;
+    if (expected[0])
         err_wrap(&decision->refusal, -E_EXISTS,
-                 "the selected disk is not disk %s, which has the volumes", r->bound_id);
+                 "the selected disk is not disk %s, which has the volumes", expected);
 }
 
 struct data_disk_decision data_disk_decide(const struct data_disk_candidate *disk,
@@ -131,7 +137,7 @@ struct data_disk_decision data_disk_decide(const struct data_disk_candidate *dis
                                            const struct data_disk_request *r)
 {
     struct data_disk_decision d = {.action = DATA_DISK_REFUSE};
-    const bool formatted = found->content == DATA_DISK_FORMATTED, own = is_bound(found->id, r);
+    const bool formatted = found->content == DATA_DISK_FORMATTED, own = is_own(found->id, r);
     if (!is_usable(disk, found, formatted && own, &d.refusal))
         return d;
     if (!in_use && !disk->read_only)

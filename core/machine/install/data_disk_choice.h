@@ -6,6 +6,10 @@
  * since device names change, until its selector is changed. No other disk takes its place unasked,
  * and neither does one with that ID and another serial number, which may be a copy.
  *
+ * A disk does not say whose it is, and the binding is lost with the system disk. A name that has
+ * never been bound here mounts its former disk, the one that the cluster last saw under this node
+ * and name, if the selector matches it. That never causes a format.
+ *
  * A request to wipe a disk quotes the disk's wipe code: a digest of the machine, the name, the
  * disk's identity and content, and the number of formats under that name. So it applies to one
  * disk, once.
@@ -32,6 +36,7 @@ struct data_disk_request {
     const char *wipe, *import; /* or "" */
     const char *bound_id;      /* "": the name is not bound */
     const char *bound_serial;  /* of the disk, when it was bound */
+    const char *former_id;     /* "": it has none, or has been bound */
     bool selector_changed;     /* since it was bound */
     int64_t formats;           /* under this name, ever */
 };

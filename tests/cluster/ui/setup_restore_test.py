@@ -168,7 +168,7 @@ def only_settings_that_fit_the_hardware_come_back(h: hosts.Hosts) -> None:
     nodes = {node["name"]: node for node in plan["backup"]["nodes"]}
     has_reasons(nodes["near"], "dropped", {"network.interface": "uses eth0 instead", "storage.data_disks.gone": "selects no disk"})
     config = w.install(*FILES, BACKUP_PASSPHRASE)[0].config
-    for text in "name: near", MACHINE["interfaces"][0]["mac"], "198.51.100.10/24", "virtual_ip: 198.51.100.20", "quota:", f"import: {DISK_ID}":
+    for text in "name: near", MACHINE["interfaces"][0]["mac"], "198.51.100.10/24", "virtual_ip: 198.51.100.20", "quota:", "model: Old Disk":
         expect(text in config.replace('"', ""), f"{text} is not in {config}")
     expect(plan["server"] == "https://198.51.100.20:6443" and "0123-4567" not in config and "join" not in config, config)
     has_reasons(nodes["far"], "dropped", {
@@ -198,15 +198,13 @@ def a_worker_does_not_configure_the_control_plane(h: hosts.Hosts) -> None:
     has_reasons(nodes["trusted"], "dropped", {})
 
 
-def a_data_disk_of_a_node_configuration_needs_its_import(h: hosts.Hosts) -> None:
-    disk = {"disk": {"model": "Old Disk"}}
-    for name, value in ("layered", compact({"bulk": disk})), ("imported", compact({"bulk": {**disk, "import": DISK_ID}})), ("cut", '{"bulk":...'):
-        add_node(h, {}, name, {}, [{"key": "storage.data_disks", "value": value, "source": "NodeConfiguration/disks"}],
+def a_data_disk_of_a_node_configuration_needs_no_change(h: hosts.Hosts) -> None:
+    for name, model in ("layered", "Old Disk"), ("diskless", "Lost Disk"):
+        add_node(h, {}, name, {}, [{"key": "storage.data_disks", "value": compact({"bulk": {"disk": {"model": model}}}), "source": "NodeConfiguration/disks"}],
                  dataDisks=[{"name": "bulk", "id": DISK_ID, "phase": "Ready"}])
     nodes = plan_nodes(h, "restore")
-    has_reasons(nodes["layered"], "misfits", {"storage.data_disks.bulk": f"set import: {DISK_ID}"})
-    has_reasons(nodes["imported"], "misfits", {})
-    has_reasons(nodes["cut"], "misfits", {"storage.data_disks": "set import"})
+    has_reasons(nodes["layered"], "misfits", {})
+    has_reasons(nodes["diskless"], "misfits", {"storage.data_disks.bulk": "selects no disk"})
 
 
 def an_oversized_status_affects_only_its_node(h: hosts.Hosts) -> None:
@@ -242,7 +240,7 @@ if __name__ == "__main__":
         sys.exit(hosts.run(hosts.Hosts(1, config=CONFIG), [(step.__name__.replace("_", " "), step) for step in (
             the_backups_of_a_bucket_are_listed_newest_first, each_failure_of_a_bucket_is_explained, a_private_ca_must_be_given,
             a_node_comes_back_with_its_name_and_settings, only_settings_that_fit_the_hardware_come_back,
-            a_worker_does_not_configure_the_control_plane, a_data_disk_of_a_node_configuration_needs_its_import,
+            a_worker_does_not_configure_the_control_plane, a_data_disk_of_a_node_configuration_needs_no_change,
             an_oversized_status_affects_only_its_node, a_plain_backup_with_a_configured_passphrase_gets_no_other,
             backups_of_earlier_releases_offer_their_node)]))
     finally:

@@ -117,6 +117,7 @@ static const struct data_disk_candidate *choose(struct data_disk *d, struct data
                                     .import = json_path_cstr(d->config, "import"),
                                     .bound_id = d->record.id,
                                     .bound_serial = d->record.serial,
+                                    .former_id = d->record.former_id,
                                     .selector_changed = selector_has_changed(d),
                                     .formats = d->record.formats};
     const char *expected = disk_selector_parse(&selector, &r->selector);
@@ -189,6 +190,9 @@ static void plan_unmounted(struct data_disk *d)
     struct err why = {0};
     if (!(d->disk = choose(d, &request, &why))) {
         data_disk_report(d, why.code == E_NOT_FOUND ? "Missing" : "Refused", "%s", why.text);
+        const char *expected = d->record.id[0] ? d->record.id : d->record.former_id;
+        if (why.code == E_NOT_FOUND && expected[0])
+            json_set_cstr(a, d->status, "id", expected);
         return;
     }
     const bool in_use = raw_disk_is_claimed(d->disk->path);

@@ -175,6 +175,18 @@ static void protect_mount_point(const struct data_disk *d)
         log_warn("data disk %s: %s", d->name, why.text);
 }
 
+/* A failure must not hide the disks. That one is then refused, with the remedy. */
+static void store_former_disks(struct operation_call *call)
+{
+    size_t left = DATA_DISKS_MAX;
+    for (const struct json *m = json_first(json_get(call->arguments, "former")); m && left--;
+         m = m->next) {
+        struct err why = {0};
+        if (data_disk_record_set_former(call, m->key, json_str(m), &why) < 0)
+            log_warn("cannot store the ID of a former data disk: %s", why.text);
+    }
+}
+
 int operation_data_disks_status(struct operation_call *call, struct err *err)
 {
     struct arena *a = call->arena;
@@ -185,6 +197,8 @@ int operation_data_disks_status(struct operation_call *call, struct err *err)
     int rc = pattern ? read_settings(&d, err) : err_set(err, E_NOMEM, "out of memory");
     if (rc < 0 || (call->appliance && (rc = lock_disks(call, &lock_fd, err)) < 0 && rc != -E_BUSY))
         return rc;
+    if (call->appliance)
+        store_former_disks(call);
     for (const char *const *dir = sysfs_list(a, pattern); call->appliance && *dir; dir++)
         if (!json_get(d.all, sysfs_name(*dir)) && data_disk_is_mounted(*dir)) {
             plan(&d, sysfs_name(*dir), rc == 0);

@@ -1,6 +1,8 @@
 /*
  * What the files behind data_disks.h share. On the appliance, DATA_DISKS_DIR in the data directory
  * holds the mount point NAME and the record NAME.json of each data disk. Records are never removed.
+ * NAME.former has the ID of a name's former disk (data_disk_choice.h), and counts only while the
+ * name has no record.
  */
 #ifndef INIT_OPERATIONS_DATA_DISKS_INT_H
 #define INIT_OPERATIONS_DATA_DISKS_INT_H
@@ -30,7 +32,8 @@ struct data_disk_record {
     const char *id;              /* of the disk that the name is bound to; or "" */
     const struct json *selector; /* by which it was bound */
     int64_t formats;
-    const char *serial; /* of that disk; or "" */
+    const char *serial;    /* of that disk; or "" */
+    const char *former_id; /* or "" */
 };
 
 /* One name. All that it points to is in the call's arena. */
@@ -63,6 +66,9 @@ bool data_disk_is_mounted(const char *mount_point);
 /* data_disk_records.c */
 int data_disk_record_read(struct operation_call *call, const char *name,
                           struct data_disk_record *ret_record, struct err *err) MUST_CHECK;
+/* Durably, unless the name has a record. */
+int data_disk_record_set_former(struct operation_call *call, struct str name, struct str id,
+                                struct err *err) MUST_CHECK;
 /* Binds the name to a disk by its present selector, and unbinds other names from that disk. */
 int data_disk_record_bind(struct data_disk *d, const char *id, int64_t formats,
                           struct err *err) MUST_CHECK;

@@ -202,10 +202,13 @@ static int check_can_create(const struct keys *k, struct err *err)
 static int explain_open(int rc, struct err *err)
 {
     const struct err why = *err;
-    return err_set(err, -rc, "%s. %s", why.text,
-                   rc == -E_FORBIDDEN ? "Set encryption.previous_passphrase to it"
-                   : rc == -E_PERM ? "Put the disk back, or delete and purge its encrypted volumes"
-                                   : "Restore its encrypted volumes from a backup");
+    const char *remedy = "Restore its encrypted volumes from a backup";
+    if (rc == -E_FORBIDDEN)
+        remedy = "Set encryption.previous_passphrase to it";
+    if (rc == -E_PERM)
+        remedy = "Put the disk back. If that node is lost or reinstalled, delete and purge the "
+                 "disk's encrypted volumes, and restore them from a backup";
+    return err_set(err, -rc, "%s. %s", why.text, remedy);
 }
 
 /* One that cannot be opened is replaced only if it encrypts nothing. 1: there is none to use. */

@@ -11,7 +11,7 @@
 #define IS_SECRET  "it can hold secrets, which backups lack: enter it again"
 #define OF_WORKER  "a worker is not trusted to set this for a control plane node"
 
-enum { KEY_MAX_BYTES = 128, REASON_MAX_BYTES = 256 };
+enum { KEY_MAX_BYTES = 128 };
 
 struct selection {
     struct arena *arena;
@@ -110,8 +110,6 @@ static void read_setting(struct selection *s, const char *key, struct str text)
     else if (s->of_file)
         report(s, key, value,
                leaf ? "the backup has only its beginning" : "this release has no such key");
-    else if (cstr_eq(key, DATA_DISKS))
-        report(s, key, value, "it is too long to check: set import for each old disk");
 }
 
 /* file: its keys are left out; or NULL. */
@@ -267,31 +265,6 @@ static void report_data_disk(struct selection *s, const struct json *entry, cons
     report(s, arena_printf(s->arena, DATA_DISKS ".%s", entry->key.p), entry, why);
 }
 
-/* Empty: the old node had no such disk in use. */
-static struct str old_disk_id(const struct selection *s, struct str name)
-{
-    for (const struct json *d = json_first(json_get(s->in->status, "dataDisks")); d; d = d->next)
-        if (str_eq(json_path_str(d, "name"), name) && str_is(json_path_str(d, "phase"), "Ready"))
-            return json_path_str(d, "id");
-    return STR("");
-}
-
-/* If the selected disk is the old one, `import` lets the node use its volumes. */
-static void import_data_disk(struct selection *s, struct json *entry)
-{
-    const struct str id = old_disk_id(s, entry->key);
-    char why[REASON_MAX_BYTES];
-    json_remove(entry, "wipe");
-    if (!id.n || str_eq(id, json_path_str(entry, "import")))
-        return;
-    if (s->of_file) {
-        json_set_str(s->arena, entry, "import", id);
-        return;
-    }
-    str_shorten_format(why, sizeof why, "to use the old disk, set import: " STR_FMT, STR_ARG(id));
-    report_data_disk(s, entry, why);
-}
-
 static void fit_data_disks(struct selection *s)
 {
     struct json *disks = json_get(s->values, DATA_DISKS);
@@ -299,7 +272,7 @@ static void fit_data_disks(struct selection *s)
         struct err why = {0};
         next = entry->next;
         if (hardware_fit_data_disk(&s->fit, entry, &why) == 0) {
-            import_data_disk(s, entry);
+            json_remove(entry, "wipe");
             continue;
         }
         report_data_disk(s, entry, why.text);

@@ -114,6 +114,66 @@ static void a_size_that_varies_a_little_is_not_written_again(void **state)
     assert_int_equal(fake.changes, 2);
 }
 
+static void sync_restored(void)
+{
+    machine_part_data_disks.sync(part,
+                                 tree("{'status':{'dataDisks':["
+                                      "{'name':'a','phase':'Ready','id':'1'},"
+                                      "{'name':'b','phase':'Missing','id':'2'},"
+                                      "{'name':'c','phase':'Refused','id':'3'},"
+                                      "{'name':'d','phase':'Failed','id':'4'},"
+                                      "{'name':'e','phase':'Formatting','id':'5'},"
+                                      "{'name':'f','phase':'Missing'}]}}"),
+                                 tree("{}"));
+}
+
+static void the_former_disks_are_stored_before_the_status_forgets_them(void **state)
+{
+    (void)state;
+    open_with_disks();
+    sync_restored(); /* during a request that does not have them */
+    respond("{'name':'a','phase':'Refused','id':'1'}");
+    sync_restored();
+    script_turn(&fake.script, 1);
+    fake_respond(OPERATION_DATA_DISKS_STATUS, -E_UNAVAILABLE, NULL);
+    sync_restored();
+    assert_int_equal(fake.changes, 0);
+    script_turn(&fake.script, 60000);
+    assert_true(json_equal(fake.arguments, tree("{'former':{'a':'1','b':'2'}}")));
+    assert_int_equal(fake.warnings, 0);
+    respond("{'name':'a','phase':'Mounting','id':'1'},{'name':'b','phase':'Refused','id':'9'}");
+    assert_string_equal(reported("phase"), "Mounting");
+    assert_int_equal(fake.warnings, 1);
+}
+
+static void a_disk_that_the_cluster_does_not_know_is_announced_once(void **state)
+{
+    (void)state;
+    open_with_disks();
+    respond("{'name':'a','phase':'Refused','id':'1'}");
+    assert_string_equal(reported("phase"), "Refused");
+    assert_string_equal(reported("phase"), "Refused");
+    assert_int_equal(fake.warnings, 1);
+}
+
+static void they_are_stored_before_a_node_configuration_names_them(void **state)
+{
+    (void)state;
+    open_with("{}");
+    sync_restored();
+    script_turn(&fake.script, 1);
+    assert_true(json_equal(fake.arguments, tree("{'former':{'a':'1','b':'2'}}")));
+}
+
+static void a_disk_that_is_ready_is_reported_at_once(void **state)
+{
+    (void)state;
+    open_with_disks();
+    respond("{'name':'a','phase':'Ready','id':'1'},{'name':'b','phase':'Ready','id':'2'}");
+    sync_restored();
+    assert_int_equal(fake.changes, 1);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, close_machine)
 
 int main(void)
@@ -122,6 +182,10 @@ int main(void)
         TEST(a_node_without_data_disks_only_clears_what_it_reported_before),
         TEST(a_failing_step_is_reported_once_and_retried_ever_more_rarely),
         TEST(a_long_check_comes_last_and_does_not_hide_the_other_disks),
+        TEST(the_former_disks_are_stored_before_the_status_forgets_them),
+        TEST(a_disk_that_the_cluster_does_not_know_is_announced_once),
+        TEST(they_are_stored_before_a_node_configuration_names_them),
+        TEST(a_disk_that_is_ready_is_reported_at_once),
         TEST(a_size_that_varies_a_little_is_not_written_again),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -164,6 +164,7 @@ static struct data_disk_request request_for(const char *serial)
                                   .import = "",
                                   .bound_id = "",
                                   .bound_serial = "",
+                                  .former_id = "",
                                   .selector.max_bytes = UINT64_MAX};
     str_copy(r.selector.serial, sizeof r.selector.serial, str_of(serial));
     return r;
@@ -247,6 +248,49 @@ static void nothing_that_holds_data_is_formatted_or_adopted_unasked(void **state
     }
 }
 
+static void a_former_disk_is_found_only_among_those_that_match(void **state)
+{
+    static const struct {
+        const char *serial, *former_id, *outcome;
+    } rows[] = {
+        {"*", ID, "/dev/sdb"},
+        {"A2", ID, "/dev/sdc"},
+        {"X", ID, "the selector matches no disk"},
+        {"C*", OTHER_ID, "the selector matches 2 disks"},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct err err = {0};
+        struct data_disk_request r = request_for(rows[i].serial);
+        r.former_id = rows[i].former_id;
+        r.selector_changed = true;
+        const struct data_disk_candidate *d =
+            data_disk_choose(disks, sizeof disks / sizeof disks[0], &r, &err);
+        if (!str_starts(str_of(d ? d->path : err.text), str_of(rows[i].outcome)))
+            fail_msg("row %zu: %s", i, d ? d->path : err.text);
+    }
+}
+
+static void a_former_id_mounts_that_disk_and_changes_nothing_else(void **state)
+{
+    struct data_disk_request without = request_for("A1"), with = without;
+    struct data_disk_candidate disk = disks[1];
+    (void)state;
+    with.former_id = ID;
+    for (int content = DATA_DISK_BLANK; content <= DATA_DISK_UNREADABLE; content++)
+        for (int bits = 0; bits < 16; bits++) {
+            struct data_disk_inspection found = {.content = content};
+            const bool is_former = bits & 1, in_use = bits & 2;
+            disk.read_only = bits & 4;
+            disk.owner = bits & 8 ? "fast" : NULL;
+            str_copy(found.id, sizeof found.id, str_of(is_former ? ID : OTHER_ID));
+            assert_int_equal(data_disk_decide(&disk, &found, in_use, &with).action,
+                             content == DATA_DISK_FORMATTED && is_former && !disk.owner
+                                 ? DATA_DISK_MOUNT
+                                 : data_disk_decide(&disk, &found, in_use, &without).action);
+        }
+}
+
 static bool wipes(struct data_disk_candidate disk, const struct memory_disk *d, bool in_use,
                   struct data_disk_request r)
 {
@@ -293,6 +337,8 @@ int main(void)
         cmocka_unit_test(growing_keeps_the_disk_at_any_power_cut),
         cmocka_unit_test(a_name_finds_its_own_disk_or_the_only_match),
         cmocka_unit_test(nothing_that_holds_data_is_formatted_or_adopted_unasked),
+        cmocka_unit_test(a_former_disk_is_found_only_among_those_that_match),
+        cmocka_unit_test(a_former_id_mounts_that_disk_and_changes_nothing_else),
         cmocka_unit_test(a_wipe_code_acts_on_one_disk_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
