@@ -3,7 +3,7 @@
 
 #include "lib/base/limits.h"
 #include "lib/release/format_gate.h"
-#include "lib/release/version.h"
+#include "lib/release/old_release.h"
 
 #define AWAITS_WORKLOADS "waiting for workloads"
 #define ON_ANOTHER_NODE  " on the node "
@@ -27,23 +27,14 @@ static bool same_request(const struct json *a, const struct json *b)
     return a && str_eq(json_path_str(a, "request"), json_path_str(b, "request"));
 }
 
-/* From the first development build of 0.5.0 on. */
-static bool reads_typed_form(struct str version_text)
-{
-    static const struct release_version first = {.minor = 5, .prerelease = "0"};
-    struct release_version version;
-    return release_version_parse(version_text, &version, NULL) == 0 &&
-           release_version_compare(&version, &first) >= 0;
-}
-
 bool trial_old_form_is_needed(struct arena *a, const struct json *machine, const struct json *trial,
                               uint32_t format)
 {
     if (!format_allows(format, GATE_TYPED_TRIALS) ||
-        !reads_typed_form(json_path_str(machine, "status.version")))
+        old_release_is_before_0_5(json_path_str(machine, "status.version"), true))
         return true;
     if (str_is(json_path_str(trial, "subject"), "release") &&
-        !reads_typed_form(json_path_str(machine, "spec.release.version")))
+        old_release_is_before_0_5(json_path_str(machine, "spec.release.version"), true))
         return true;
     return !json_path(machine, "spec.trial") &&
            same_request(decode(a, machine, TRIAL_OLD_BASELINE), trial);

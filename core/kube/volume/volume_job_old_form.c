@@ -1,14 +1,11 @@
 /* See volume_job_old_form.h. */
 #include "kube/volume/volume_job_old_form.h"
 
-#include "lib/release/version.h"
+#include "lib/release/old_release.h"
 
 bool volume_job_old_form_is_needed(const struct json *machine)
 {
-    static const struct release_version first = {.minor = 5, .prerelease = "0"};
-    struct release_version version;
-    return release_version_parse(json_path_str(machine, "status.version"), &version, NULL) == 0 &&
-           release_version_compare(&version, &first) < 0;
+    return old_release_is_before_0_5(json_path_str(machine, "status.version"), false);
 }
 
 static struct str annotation(const struct json *volume, struct str prefix, struct str name)
