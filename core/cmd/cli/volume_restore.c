@@ -7,7 +7,11 @@
 #include "lib/base/limits.h"
 #include "lib/codec/time.h"
 
-enum { NEIGHBORS_EACH_WAY = 32 };
+enum {
+    NEIGHBORS_EACH_WAY = 32,
+    GROUP_COPIES = 32, /* of RESTORE_GROUP_SNAPSHOTS, since the owner may delete a VolumeRestore */
+    GROUP_ID_DIGITS = 16,
+};
 
 /* An older server would drop spec.snapshot, and restore the newest backup. */
 static int send_request(void *ctx, const char *method, const char *path, const struct json *body,
@@ -46,6 +50,20 @@ static void list_neighbors(const struct restore *r, const struct target *of, str
     }
 }
 
+static void list_group(const struct restore *r, const struct target *of, struct buf *out)
+{
+    size_t position = 0;
+    for (const struct target *t = r->targets; t != of; t = t->next)
+        position += t->group == of->group && t->state == TARGET_RESOLVED;
+    if (!r->all || position >= GROUP_COPIES)
+        return;
+    for (const struct target *t = r->targets; t; t = t->next) {
+        const char *id = json_path_cstr(t->query.job, "status.point.snapshot");
+        if (t->group == of->group && t->state == TARGET_RESOLVED && id[0])
+            buf_printf(out, "%s%s=%.*s", buf_len(out) ? " " : "", t->name, GROUP_ID_DIGITS, id);
+    }
+}
+
 /* It names the point that was shown, so no later backup takes its place. */
 static int create_restore(struct session *s, const struct restore *r, const struct target *t,
                           struct err *err)
@@ -56,11 +74,14 @@ static int create_restore(struct session *s, const struct restore *r, const stru
     struct json *spec = json_clone(a, r->spec), *annotations = json_new(a, JSON_OBJECT);
     CLEANUP_BUF struct buf requested = {0};
     CLEANUP_BUF struct buf neighbors = {0};
+    CLEANUP_BUF struct buf group = {0};
     buf_init(&requested, LIMIT_BODY_BYTES);
     buf_init(&neighbors, LIMIT_BODY_BYTES);
+    buf_init(&group, LIMIT_BODY_BYTES);
     list_neighbors(r, t, &neighbors);
+    list_group(r, t, &group);
     json_write(&requested, r->spec);
-    if (requested.failed || neighbors.failed)
+    if (requested.failed || neighbors.failed || group.failed)
         return err_set(err, E_NOMEM, "out of memory");
     if (point) {
         json_remove(spec, "time");
@@ -72,6 +93,8 @@ static int create_restore(struct session *s, const struct restore *r, const stru
         json_set_cstr(a, annotations, RESTORE_SET, r->set);
     if (buf_len(&neighbors))
         json_set_str(a, annotations, RESTORE_NEIGHBORS, buf_str(&neighbors));
+    if (buf_len(&group))
+        json_set_str(a, annotations, RESTORE_GROUP_SNAPSHOTS, buf_str(&group));
     return volume_restore_create(&api, t->ns, t->name, spec, annotations, err);
 }
 

@@ -21,6 +21,9 @@
 /* The claims of that --all that are listed near this one, as NAMESPACE/NAME with spaces between. By
  * them, an undo notices a claim that has lost its VolumeRestore. */
 #define RESTORE_NEIGHBORS "machine.keelson.dev/restore-neighbors"
+/* The snapshots to which that --all has resolved the claims of this one's group, as NAME=ID with
+ * spaces between. A resumed --all takes them for the claims that it had not begun. */
+#define RESTORE_GROUP_SNAPSHOTS "machine.keelson.dev/restore-group-snapshots"
 
 enum target_state {
     TARGET_OPEN,      /* not resolved yet */
@@ -37,10 +40,12 @@ struct target {
     bool exists, has_volume;    /* from before the command */
     const struct json *restore; /* likewise, or NULL */
     enum target_state state;
-    const char *why; /* of UNKNOWN, FAILED and NO_BACKUP */
+    const char *why;     /* of UNKNOWN, FAILED and NO_BACKUP */
+    struct str snapshot; /* to which the resumed --all has resolved it, or "" */
     struct point_query query;
-    struct str newest_run; /* of the points of the claims that may share a pod with it */
-    bool told;             /* how to cancel it */
+    const struct target *group; /* the first of the claims that may share a pod with it, or NULL */
+    struct str newest_run;      /* of the points of the claims that may share a pod with it */
+    bool told;                  /* how to cancel it */
     struct target *next;
 };
 

@@ -112,8 +112,10 @@ static void settle_member(struct session *s, const struct restore *r, const stru
 {
     struct target *t = m->target;
     const struct group *g = m->group;
-    if (g)
+    if (g) {
+        t->group = g->first;
         t->newest_run = g->newest_run;
+    }
     if (is_elsewhere(t))
         settle(t, r->all ? TARGET_NO_BACKUP : TARGET_FAILED,
                "the claim's volume is not a local one");
@@ -178,26 +180,31 @@ static int choose_node(struct session *s, const struct restore *r, struct target
     return 0;
 }
 
-/* What a resumed --all has not begun yet is chosen as it was then. */
-static const struct json *spec_to_query(struct arena *a, const struct restore *r)
+/* A group that a resumed --all has not begun is chosen as of the time of the first run. */
+static const struct json *spec_to_query(struct arena *a, const struct restore *r,
+                                        const struct target *t)
 {
     struct json *spec = json_clone(a, r->spec);
-    if (r->set && !r->undo && !r->time)
+    if (t->snapshot.n) {
+        json_remove(spec, "time");
+        json_set_str(a, spec, "snapshot", t->snapshot);
+    } else if (r->set && !r->undo && !r->time) {
         json_set_cstr(a, spec, "time", r->set);
+    }
     return spec;
 }
 
 int restore_resolve(struct session *s, struct restore *r, struct err *err)
 {
     const struct point_query_options options = {.wait_for_node = !r->all};
-    const struct json *spec = spec_to_query(s->arena, r);
     struct pass p = {.members = arena_alloc(s->arena, r->count * sizeof(struct member)),
                      .queries = arena_alloc(s->arena, r->count * sizeof(struct point_query *))};
     if (!p.members || !p.queries)
         return err_set(err, E_NOMEM, "out of memory");
     int rc = 0;
     for (struct target *t = r->targets; t && rc == 0; t = t->next) {
-        t->query = (struct point_query){.ns = t->ns, .claim = t->name, .spec = spec};
+        t->query = (struct point_query){
+            .ns = t->ns, .claim = t->name, .spec = spec_to_query(s->arena, r, t)};
         rc = choose_node(s, r, t, err);
     }
     for (collect_open(r, &p); p.count && rc == 0; collect_open(r, &p)) {

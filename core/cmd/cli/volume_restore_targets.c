@@ -260,11 +260,38 @@ static int find_restore(struct session *s, struct restore *r, struct target *t, 
 /* A second restore would replace what the first one keeps for an undo. */
 static void mark_done(struct arena *a, struct restore *r)
 {
-    for (struct target *t = r->targets; t && r->set; t = t->next)
+    for (struct target *t = r->targets; t; t = t->next)
         if (t->state == TARGET_OPEN &&
             str_is(storage_annotation(t->restore, RESTORE_SET), r->set) &&
             is_of_this_command(a, r, t->restore))
             t->state = TARGET_DONE;
+}
+
+static int recall_group(struct arena *a, const struct map *open, const struct target *done)
+{
+    for (struct str rest = storage_annotation(done->restore, RESTORE_GROUP_SNAPSHOTS), word, name;
+         rest.n && str_split(&rest, ' ', &word) && str_split(&word, '=', &name);) {
+        struct target *t =
+            map_get(open, str_of(arena_printf(a, "%s/" STR_FMT, done->ns, STR_ARG(name))));
+        if (t)
+            t->snapshot = word;
+    }
+    return a->failed ? -E_NOMEM : 0;
+}
+
+/* A backup that was under way then may have finished since, so a time would not select the same. */
+static int recall_snapshots(struct arena *a, const struct restore *r, struct err *err)
+{
+    struct map open = {0};
+    int rc = 0;
+    for (struct target *t = r->targets; t && rc >= 0; t = t->next)
+        if (t->state == TARGET_OPEN)
+            rc = map_set(&open, key_of(a, t->ns, t->name), t, NULL);
+    for (const struct target *t = r->targets; t && rc >= 0; t = t->next)
+        if (t->state != TARGET_OPEN && str_is(storage_annotation(t->restore, RESTORE_SET), r->set))
+            rc = recall_group(a, &open, t);
+    map_done(&open, NULL);
+    return rc < 0 ? err_set(err, E_NOMEM, "out of memory") : 0;
 }
 
 int restore_find_targets(struct session *s, struct restore *r, struct err *err)
@@ -284,7 +311,8 @@ int restore_find_targets(struct session *s, struct restore *r, struct err *err)
     for (struct target *t = r->targets; t && rc == 0; t = t->next)
         if (t->state == TARGET_OPEN)
             rc = find_restore(s, r, t, err);
-    if (rc == 0)
-        mark_done(s->arena, r);
-    return rc;
+    if (rc < 0 || !r->set)
+        return rc;
+    mark_done(s->arena, r);
+    return recall_snapshots(s->arena, r, err);
 }
