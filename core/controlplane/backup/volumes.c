@@ -163,6 +163,7 @@ void volume_backups_look(struct volume_backups *v)
 {
     if (!v)
         return;
+    map_done(&v->turns, mem_free);
     enqueue_backups(v);
     cache_each(v->restores, enqueue_object, v);
     cache_each(v->jobs, enqueue_job, v);
@@ -187,6 +188,17 @@ static void index_volume_by_claim(const struct json *volume, void (*emit)(void *
                                   void *arg)
 {
     emit_claim(json_path(volume, "spec.claimRef"), emit, arg);
+}
+
+static void index_restore_by_claim(const struct json *restore, void (*emit)(void *, const char *),
+                                   void *arg)
+{
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    for (const struct json *c = json_first(json_path(restore, "status.point.claims")); c;
+         c = c->next)
+        emit(arg, arena_printf(&a, "%s/" STR_FMT, json_path_cstr(restore, "metadata.namespace"),
+                               STR_ARG(c->key)));
 }
 
 static void index_job_by_claim(const struct json *job, void (*emit)(void *, const char *),
@@ -256,6 +268,8 @@ static int watch(struct volume_backups *v, size_t index, const char *path, struc
     int rc = *cache ? 0 : cache_new(v->client, path, NULL, NULL, cache);
     if (rc == 0 && index == VOLUMES)
         rc = cache_index_add(*cache, VOLUME_BY_CLAIM, index_volume_by_claim);
+    if (rc == 0 && index == RESTORES)
+        rc = cache_index_add(*cache, VOLUME_BY_CLAIM, index_restore_by_claim);
     if (rc == 0 && index == JOBS &&
         (rc = cache_index_add(*cache, VOLUME_BY_CLAIM, index_job_by_claim)) == 0)
         rc = cache_index_add(*cache, VOLUME_BY_BACKUP, index_job_by_backup);
@@ -311,6 +325,7 @@ void volume_backups_free(struct volume_backups *v)
     for (size_t i = 0; i < VOLUME_BACKUPS_CACHES; i++)
         cache_unlisten(v->listeners[i]);
     map_done(&v->views, volume_view_free);
+    map_done(&v->turns, mem_free);
     cache_free(v->restores);
     cache_free(v->jobs);
     cache_free(v->claims);

@@ -18,7 +18,8 @@
 
 #define VOLUME_RESTORES_PATH "/apis/machine.keelson.dev/v1alpha1/volumerestores"
 #define VOLUME_COMPONENT     "backup-controller"
-/* Indexes. Volumes have the first; Backup and Verify jobs the second; other jobs the first. */
+/* Indexes. Backup and Verify jobs have the second. Volumes and other jobs have the first, and so do
+ * VolumeRestores, for the claims of their point. */
 #define VOLUME_BY_CLAIM  "claim" /* NAMESPACE/NAME */
 #define VOLUME_BY_BACKUP "backup"
 
@@ -32,6 +33,7 @@ struct volume_backups {
     struct cache *claims, *volumes; /* NULL until they are needed */
     struct cache_listener *listeners[VOLUME_BACKUPS_CACHES];
     struct map views; /* by the name of a Backup */
+    struct map turns; /* by namespace: the name of the VolumeRestore whose point is being written */
 };
 
 struct volume_pass {
@@ -165,6 +167,19 @@ void volume_verify_plan(struct volume_pass *x, const struct volume_view *view, c
                         const struct map *nodes);
 void volume_verify_describe(struct volume_pass *x, const char *backup, const struct map *nodes,
                             struct json *status);
+
+/* ---- volumes_moment.c. A choice is {point, reason}, as in the status of a VolumeRestore ---- */
+
+/* The claim of the choice's attempt that has already resolved to an earlier one, or NULL. */
+const char *volume_moment_find_earlier(struct volume_pass *x, const struct json *restore,
+                                       const struct json *choice);
+/* That choice, or in its place the attempt to which another claim of the pod has resolved. */
+const struct json *volume_moment_join(struct volume_pass *x, const struct json *restore,
+                                      const struct json *choice);
+/* Whether this pass may write the point. If not, the key is requeued. */
+bool volume_moment_take_turn(struct volume_pass *x, const struct json *restore);
+/* For the next pass over that key, which sees what the last one has written. */
+void volume_moment_end_turn(struct volume_backups *v, const char *ns, const char *name);
 
 /* ---- volumes_check.c ---- */
 

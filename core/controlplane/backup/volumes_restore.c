@@ -22,6 +22,7 @@ struct pass {
     struct json *wanted;          /* jobs, by name */
     const struct json *restoring; /* the Restore job, once it exists */
     const struct json *best;      /* of the List jobs that have a point */
+    const char *earlier;          /* the claim for whose sake a point was left out, or NULL */
     bool awaits_lists;
 };
 
@@ -66,12 +67,21 @@ static int distance_of(const struct pass *p, const struct json *list)
     return !json_equal(json_path(list, "spec.restore.backupName"), json_get(p->spec, "backupName"));
 }
 
-static void take_point(struct pass *p, const struct json *job)
+static const struct json *choice_of(struct pass *p, const struct json *job)
 {
-    json_set(p->a, p->status, "point", json_clone(p->a, json_path(job, "status.point")));
+    struct json *choice = json_new(p->a, JSON_OBJECT);
+    json_set(p->a, choice, "point", json_clone(p->a, json_path(job, "status.point")));
     if (distance_of(p, job))
-        json_set_cstr(p->a, p->status, "reason",
+        json_set_cstr(p->a, choice, "reason",
                       distance_of(p, job) == 1 ? RESTORE_POINT_OLDER : RESTORE_POINT_OTHER_CLUSTER);
+    return choice;
+}
+
+static void take_point(struct pass *p, const struct json *choice)
+{
+    json_set(p->a, p->status, "point", json_clone(p->a, json_get(choice, "point")));
+    if (json_get(choice, "reason"))
+        json_set_str(p->a, p->status, "reason", json_path_str(choice, "reason"));
 }
 
 static bool is_better(const struct pass *p, const struct json *list, const struct json *than)
@@ -86,11 +96,43 @@ static bool is_better(const struct pass *p, const struct json *list, const struc
     return order > 0;
 }
 
+/* until: "", or the last run that counts, in place of the spec's time. */
+static const struct json *want_list(struct pass *p, struct str backup, const char *until)
+{
+    struct json *job = new_job(
+        p, VOLUME_JOB_LIST,
+        str_of(arena_printf(p->a, STR_FMT "%s%s", STR_ARG(backup), until[0] ? "/" : "", until)));
+    struct json *spec = json_path(job, "spec.restore");
+    json_set_str(p->a, spec, "backupName", backup);
+    if (until[0] && json_path_str(spec, "source.cluster").n && !json_path(spec, "source.notBefore"))
+        json_set_path(p->a, spec, "source.notBefore", json_clone(p->a, json_get(spec, "time")));
+    if (until[0])
+        json_set_cstr(p->a, spec, "time", until);
+    return want_job(p, job);
+}
+
+/* Whether its point was committed too late for another claim of the pod. */
+static bool is_too_late(struct pass *p, const struct json *list)
+{
+    if (!volume_job_has_phase(list, "Succeeded") ||
+        str_cmp(json_path_str(list, "status.point.time"),
+                json_path_str(list, "spec.restore.time")) > 0)
+        return false;
+    const char *earlier = volume_moment_find_earlier(p->x, p->restore, choice_of(p, list));
+    if (earlier)
+        p->earlier = earlier;
+    return earlier != NULL;
+}
+
 static const struct json *list_backup(struct pass *p, struct str backup)
 {
-    struct json *job = new_job(p, VOLUME_JOB_LIST, backup);
-    json_set_path(p->a, job, "spec.restore.backupName", json_new_str(p->a, backup));
-    const struct json *list = want_job(p, job);
+    const struct json *list = want_list(p, backup, "");
+    while (is_too_late(p, list)) {
+        char until[TIME_TEXT];
+        time_format((time_text_ms(json_path_str(list, "status.point.time"), 0) - 1000) * 1000,
+                    until);
+        list = want_list(p, backup, until);
+    }
     if (volume_job_has_phase(list, "Succeeded") &&
         str_eq(json_path_str(list, "status.point.backupName"), backup) &&
         is_better(p, list, p->best))
@@ -126,6 +168,16 @@ static bool list_other_backup(void *ctx, struct object *o)
     return true;
 }
 
+static const char *explain_failure(struct pass *p, const struct json *list)
+{
+    if (!p->earlier || !json_path_bool(list, "status.missing", false))
+        return json_path_cstr(list, "status.message");
+    return arena_printf(p->a,
+                        "its only backup was finished after the claim %s of the same pod had taken "
+                        "an earlier one: delete both VolumeRestores, and restore both claims again",
+                        p->earlier);
+}
+
 /* Other Backups count only once the named one is known to lack the run. */
 static void resolve(struct pass *p)
 {
@@ -134,10 +186,10 @@ static void resolve(struct pass *p)
         p->best ? distance_of(p, p->best) > 0 : json_path_bool(list, "status.missing", false);
     if (lacks_run && json_path_bool(p->spec, "allowOtherBackups", false))
         cache_each(p->x->v->backups, list_other_backup, p);
-    if (p->best && !p->awaits_lists)
-        take_point(p, p->best);
+    if (p->best && !p->awaits_lists && volume_moment_take_turn(p->x, p->restore))
+        take_point(p, volume_moment_join(p->x, p->restore, choice_of(p, p->best)));
     if (!p->best && !p->awaits_lists && volume_job_has_phase(list, "Failed"))
-        set_phase(p, "Failed", json_path_cstr(list, "status.message"));
+        set_phase(p, "Failed", explain_failure(p, list));
     else
         set_phase(p, "Pending",
                   arena_printf(p->a, "waiting for node " STR_FMT " to find the backup",
@@ -162,7 +214,7 @@ static void take_success(struct pass *p, const struct json *job)
     if (read.n)
         json_set_str(p->a, p->status, "time", read);
     if (!json_get(p->status, "point") && json_path(job, "status.point"))
-        take_point(p, job);
+        take_point(p, choice_of(p, job));
     else if (!json_get(p->status, "point"))
         judge_unresolved(p, read);
     const char *why = restore_point_explain(p->a, p->status);
@@ -279,6 +331,7 @@ int volume_restores_reconcile(struct volume_pass *x, const char *ns, const char 
                      .claim = volume_pass_get(x, x->v->claims, ns, name),
                      .status = before ? json_clone(a, before) : json_new(a, JSON_OBJECT),
                      .wanted = json_new(a, JSON_OBJECT)};
+    volume_moment_end_turn(x->v, ns, name);
     p.volume = p.claim ? volume_pass_volume_of(x, p.claim) : NULL;
     p.node = volume_pass_node_of(p.volume);
     if (a->failed || volume_check_reconcile(x, p.key, p.claim, p.volume))

@@ -46,13 +46,19 @@ static bool is_as_of(const struct json *point, const struct json *selection)
            (order == 0 && !json_path_bool(point, "retry", false) && late_ms <= ON_TIME_MS);
 }
 
+bool restore_point_has_id(const struct json *point, struct str id)
+{
+    return str_starts(json_path_str(point, "snapshot"), id) ||
+           str_starts(json_path_str(point, "original"), id);
+}
+
 static int select_by_id(const struct json *points, const struct json *selection,
                         const struct json **ret_point, struct err *err)
 {
     const struct str id = json_path_str(selection, "snapshot");
     const struct json *found = NULL;
     for (const struct json *p = json_first(points); p; p = p->next) {
-        if (!is_of_backup(p, selection) || !str_starts(json_path_str(p, "snapshot"), id))
+        if (!is_of_backup(p, selection) || !restore_point_has_id(p, id))
             continue;
         if (found && !json_equal(json_get(found, "snapshot"), json_get(p, "snapshot")))
             return err_set(err, E_INVALID,

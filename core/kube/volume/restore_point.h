@@ -4,12 +4,11 @@
  * A point is a VolumeRestorePoint. A selection is what nodemachines/volumejob gives a node:
  *
  *   backup     the name of the Backup
- *   snapshot   the start of an ID; then the rest does not matter
- *   clusters   [{cluster, time}], in order of preference. A time limits that cluster's runs. If it
- *              is absent: the one of `cluster`
- *   time       the data must have been read by then; with allowLate, only have been due by then
- *   ofFile     the first of `clusters` wrote a file that is being restored
- *   notBefore  the run that is expected
+ *   snapshot   the start of an ID, which a commit may have replaced since; then the rest does not
+ * matter clusters   [{cluster, time}], in order of preference. A time limits that cluster's runs.
+ * If it is absent: the one of `cluster` time       the data must have been read by then; with
+ * allowLate, only have been due by then ofFile     the first of `clusters` wrote a file that is
+ * being restored notBefore  the run that is expected
  *
  * Clusters that were restored from one another share repositories, and so do the copies that
  * restore drills leave running. A point of a cluster that is not in `clusters` is the last resort,
@@ -23,6 +22,8 @@
 #define RESTORE_POINT_OLDER         "OlderBackup"
 #define RESTORE_POINT_OTHER_CLUSTER "OtherCluster"
 
+/* Whether its snapshot's ID begins so, or did before the commit. */
+bool restore_point_has_id(const struct json *point, struct str id);
 /* Of equal points, the first. -E_NOT_FOUND, or -E_INVALID for an ambiguous ID, with a message for
  * the owner. */
 int restore_point_select(const struct json *points, const struct json *selection,

@@ -81,7 +81,7 @@ static struct str path_of(const struct json *snapshot)
 /* `restic rewrite` and `restic repair` also set `original`, but they change the files. */
 static bool is_commit_of(const struct json *snapshot, struct str id)
 {
-    return str_eq(json_path_str(snapshot, "original"), id) &&
+    return restic_is_snapshot_id(id) && str_eq(json_path_str(snapshot, "original"), id) &&
            str_find(tag_value(snapshot, RESTIC_TAG_COMMITS), str_make(id.p, SHORT_ID_BYTES)) >= 0;
 }
 
@@ -105,6 +105,7 @@ const struct json *restic_snapshots_get(const struct json *snapshots, struct str
 /* ---- attempts ---- */
 
 struct attempt {
+    const struct snapshot *first; /* by claim */
     size_t claims;
     int64_t read_s;
     bool committed, incomplete, retry;
@@ -121,6 +122,7 @@ struct snapshot {
     struct str attempt_id;
     bool committed;
     struct attempt *attempt;
+    const struct snapshot *next;  /* of that attempt */
     const struct snapshot *point; /* of its claim and run; NULL if its attempt is not committed */
     bool expired;                 /* set in points */
 };
@@ -253,10 +255,12 @@ static void infer_runs(struct repository *r)
 static void describe_attempt(struct attempt *attempt, struct snapshot *const *at, size_t count)
 {
     bool claim_is_committed = false;
+    attempt->first = at[0];
     for (size_t i = 0; i < count; i++) {
         struct snapshot *s = at[i];
         const int64_t read_s = time_text_ms(json_path_str(s->json, "time"), 0) / 1000;
         s->attempt = attempt;
+        s->next = i + 1 < count ? at[i + 1] : NULL;
         if (read_s > attempt->read_s)
             attempt->read_s = read_s;
         attempt->committed |= s->committed;
@@ -325,6 +329,8 @@ static struct json *describe_point(struct arena *a, const struct snapshot *s)
     char read[TIME_TEXT];
     time_format(s->attempt->read_s * 1000000, read);
     put_text(a, point, "snapshot", s->id);
+    if (is_commit_of(s->json, json_path_str(s->json, "original")))
+        put_text(a, point, "original", json_path_str(s->json, "original"));
     put_text(a, point, "cluster", s->cluster);
     put_text(a, point, "backupName", s->backup);
     put_text(a, point, "time", s->time);
@@ -337,15 +343,39 @@ static struct json *describe_point(struct arena *a, const struct snapshot *s)
     return point;
 }
 
+/* Returns their number. What is taken for an attempt of 0.4.0 may span namespaces. */
+static size_t put_claims(struct arena *a, struct json *point, const struct snapshot *of)
+{
+    struct json *claims = json_new(a, JSON_OBJECT);
+    struct str directory = of->path;
+    while (directory.n && !str_ends(directory, STR("/")))
+        directory.n--;
+    for (const struct snapshot *s = of->attempt->first; s; s = s->next) {
+        if (!str_starts(s->path, directory))
+            continue;
+        const struct str name = str_make(s->path.p + directory.n, s->path.n - directory.n);
+        if (s->committed || !json_get_str(claims, name))
+            json_set_key(a, claims, name, json_new_str(a, s->id));
+    }
+    if (json_count(claims) > 1)
+        json_set(a, point, "claims", claims);
+    return json_count(json_get(point, "claims"));
+}
+
 struct json *restic_points(struct arena *a, const struct json *snapshots, struct str path)
 {
     struct json *points = json_new(a, JSON_ARRAY);
     struct repository r;
     if (!read_repository(a, snapshots, &r))
         return NULL;
-    for (size_t i = 0; i < r.count; i++)
-        if (r.at[i]->point == r.at[i] && str_eq(r.at[i]->path, path))
-            json_append(a, points, describe_point(a, r.at[i]));
+    for (size_t i = 0, named = 0; i < r.count; i++) {
+        const struct snapshot *s = r.at[i];
+        if (s->point != s || !str_eq(s->path, path))
+            continue;
+        struct json *point = json_append(a, points, describe_point(a, s));
+        if (s->attempt->claims > 1 && named < RESTIC_POINTS_MAX_CLAIMS)
+            named += put_claims(a, point, s);
+    }
     return a->failed ? NULL : points;
 }
 

@@ -41,8 +41,13 @@ struct json *restic_commit_removed_tags(struct arena *a);
 const char *restic_claim_path(struct arena *a, struct str namespace, struct str claim);
 
 /* The points of that path, of all clusters and Backups, with the newest run first. Each is
- * {snapshot, cluster, backupName, time, readTime, volumeName, incomplete, retry}, without members
- * that are false or empty. readTime is the latest of its attempt, in UTC and whole seconds. */
+ * {snapshot, original, cluster, backupName, time, readTime, volumeName, incomplete, retry, claims},
+ * without members that are false or empty. original is the ID that the commit has replaced.
+ * readTime is the latest of its attempt, in UTC and whole seconds.
+ *
+ * If the attempt has several claims of the path's namespace, `claims` maps their names to their
+ * snapshots. Only the newest points have it, until they name RESTIC_POINTS_MAX_CLAIMS in all. */
+enum { RESTIC_POINTS_MAX_CLAIMS = 2048 };
 struct json *restic_points(struct arena *a, const struct json *snapshots, struct str path);
 
 /* The snapshot of that path with that ID. If a commit has replaced it since it was listed, its

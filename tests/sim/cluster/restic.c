@@ -37,6 +37,11 @@ static struct map staged[MACHINES]; /* records, by the directories of volumes */
 static struct step *running[MACHINES][LANES];
 static bool will_stall[MACHINES];
 static unsigned misses;
+static struct hold {
+    const char *backup; /* NULL: none */
+    unsigned objects, lists;
+    const struct step *step;
+} hold;
 
 void restic_configure(const struct restic_options *o)
 {
@@ -147,12 +152,43 @@ static enum object_outcome reach_target(struct step *s)
     return options.error_one_in && sim_chance(options.error_one_in) ? OBJECT_FAILS : OBJECT_CHANGES;
 }
 
+void restic_hold_commit(const char *backup, unsigned objects, unsigned lists)
+{
+    hold = (struct hold){backup, objects, lists, NULL};
+}
+
+bool restic_holds_commit(void)
+{
+    return hold.step && !hold.objects;
+}
+
+void restic_release_commit(void)
+{
+    hold = (struct hold){0};
+}
+
+static void wait_if_held(const struct step *s)
+{
+    if (hold.backup && !hold.step && is_action(s, "commit") &&
+        cstr_eq(argument(s, "backup"), hold.backup) &&
+        json_count(json_get(s->on.job, "snapshots")) > 1)
+        hold.step = s;
+    if (hold.step == s && hold.objects) {
+        hold.objects--;
+        return;
+    }
+    while (hold.step == s && hold.lists && !s->killed)
+        task_sleep(20 * MS);
+}
+
 static enum object_outcome before_object(void *ctx)
 {
     struct step *s = ctx;
     if (options.pauses && !s->killed)
         options.pauses(s->machine);
-    return reach_target(s);
+    const enum object_outcome outcome = reach_target(s);
+    wait_if_held(s);
+    return s->killed ? OBJECT_ENDS : outcome;
 }
 
 static void after_object(void *ctx, const struct snapshot *snapshot, bool written)
@@ -248,6 +284,8 @@ static int verify(struct step *s)
 static int list(struct step *s)
 {
     json_set(&sim.arena, s->result, "points", repository_points(&s->on));
+    if (restic_holds_commit() && hold.lists)
+        hold.lists--;
     return 0;
 }
 

@@ -62,6 +62,12 @@ enum { RESTIC_DEADLINE_S = 600 };
 void restic_stall(int machine);
 bool restic_is_stalled(int machine);
 
+/* That Backup's next commit of several snapshots changes `objects` objects, and then waits until
+ * `lists` listings have ended, or until it is released. */
+void restic_hold_commit(const char *backup, unsigned objects, unsigned lists);
+bool restic_holds_commit(void);
+void restic_release_commit(void);
+
 /* The repository loses a file that all its snapshots of that claim have, and later ones too. Only a
  * backup with `force` stores it again, after a verification. */
 #define RESTIC_DAMAGE_MESSAGE "a pack is missing"

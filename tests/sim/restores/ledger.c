@@ -253,6 +253,15 @@ struct verdict ledger_judge(const struct choice *c, const char *claim, const cha
     return best;
 }
 
+unsigned ledger_count_changes(const char *backup)
+{
+    unsigned count = 0;
+    EACH_RECORD (r)
+        if (cstr_eq(r->backup, backup) && is_committed(r))
+            count += 1 + !r->objects;
+    return count;
+}
+
 /* ---- moments ---- */
 
 static bool also_has(const struct restic_record *one, const char *claim)
@@ -270,13 +279,10 @@ static bool shared_a_pod(const struct restic_record *r)
     return since_s && *since_s < r->run_s;
 }
 
-void ledger_check_moment(const struct choice *c, const struct restic_record *a,
-                         const struct restic_record *b)
+void ledger_check_moment(const struct restic_record *a, const struct restic_record *b)
 {
     const struct restic_record *newer = a->read_s > b->read_s ? a : b, *older = newer == a ? b : a;
     if (a->attempt == b->attempt || cstr_eq(site_moment_of(a->rows), site_moment_of(b->rows)))
-        return;
-    if (c->file && !is_same_run(a, b) && newer->attempt->committed_ns > c->since_ns)
         return;
     const bool has_both = also_has(newer, older->claim) && !newer->attempt->forgotten;
     if (has_both || (is_same_run(a, b) && (also_has(older, newer->claim) || shared_a_pod(older))))

@@ -5,8 +5,7 @@
  * Invariants:
  * 1. A restore gives the data of a committed attempt of the chosen cluster, Backup and run. If a
  *    file's run has none, it gives the newest older one of that lineage, and health has a problem.
- * 2. The volumes of a pod are restored as of one moment. But each claim of a file is resolved by
- *    itself, so if the cluster that wrote it commits a backup meanwhile, only invariant 1 holds.
+ * 2. The volumes of a pod are restored as of one moment, also if a backup is committed meanwhile.
  * 3. A cluster forgets only its own backups, and none of the newest `keep`.
  * 4. A cluster runs no job of another, and backs up only the runs that it has begun itself.
  */
@@ -39,9 +38,10 @@ void ledger_check_forgotten(const struct restic_record *r);
 /* A backup that satisfies the choice for certain, so that the restore must succeed; or NULL. */
 const struct restic_record *ledger_promise(const struct choice *c, const char *claim);
 struct verdict ledger_judge(const struct choice *c, const char *claim, const char *rows);
+/* Grows whenever that Backup gains or loses the backup of a claim. */
+unsigned ledger_count_changes(const char *backup);
 /* Of two claims of one pod that were restored together. */
-void ledger_check_moment(const struct choice *c, const struct restic_record *a,
-                         const struct restic_record *b);
+void ledger_check_moment(const struct restic_record *a, const struct restic_record *b);
 const char *ledger_describe(const struct restic_record *r);
 const char *ledger_describe_rows(const char *rows);
 

@@ -1,11 +1,16 @@
 /* See restores.h. */
 #include "tests/sim/restores/restores.h"
 
+#include <signal.h>
+
 #include "tests/sim/restores/apps.h"
 #include "tests/sim/restores/faults.h"
 #include "tests/sim/restores/ledger.h"
 
-enum { QUIET_S = 12 }; /* a node has then finished what it had begun */
+enum {
+    QUIET_S = 12,     /* a node has then finished what it had begun */
+    HOLD_WAIT_S = 90, /* for a commit of several volumes, which need not come */
+};
 
 /* The claims that one command or one file restores. */
 struct restore {
@@ -13,7 +18,8 @@ struct restore {
     struct choice choice;
     bool included[CLAIMS];
     const struct restic_record *records[CLAIMS];
-    unsigned misses; /* of restic, before it began */
+    unsigned misses;  /* of restic, before it began */
+    bool interrupted; /* the command is killed once, and then run again */
 };
 
 #define INDEX(r, claim) ((claim) - (r)->cluster->objects.claims)
@@ -94,7 +100,7 @@ static void check_moments(struct restore *r)
     EACH_INCLUDED (a, r)
         for (const struct claim *b = r->cluster->objects.claims; b < a; b++)
             if (a->app == b->app && r->records[INDEX(r, a)] && r->records[INDEX(r, b)])
-                ledger_check_moment(&r->choice, r->records[INDEX(r, a)], r->records[INDEX(r, b)]);
+                ledger_check_moment(r->records[INDEX(r, a)], r->records[INDEX(r, b)]);
 }
 
 /* NULL: it has succeeded, or has failed for want of a backup, which may be damaged, or have expired
@@ -126,9 +132,12 @@ static void release(struct restore *r)
 
 /* ---- by command ---- */
 
-static struct restore begin_command(void)
+/* held: the Backup whose commit is held, or NULL. */
+static struct restore begin_command(const char *held)
 {
     const struct backup *b = backup_draw(sim_below(2));
+    if (held)
+        return (struct restore){.cluster = PRIMARY, .choice = {.cluster = PRIMARY, .backup = held}};
     struct restore r = {.cluster = PRIMARY, .choice = {.cluster = PRIMARY, .backup = b->name}};
     unsigned seen = 0;
     if (sim_below(2))
@@ -148,6 +157,28 @@ static bool is_promised(struct restore *r)
     return true;
 }
 
+static void run_until_killed(void *ctx)
+{
+    const char **command = ctx;
+    (void)!owner_run(*command);
+    *command = NULL;
+}
+
+/* Leaves only one of its VolumeRestores, as if it had not created the others yet. */
+static void interrupt_command(struct restore *r, const char *command)
+{
+    const struct json *restores = NULL;
+    task_start(run_until_killed, &command);
+    while (command &&
+           (owner_list(MACHINE_API "/volumerestores", &restores) || !json_count(restores)))
+        task_sleep(200 * MS);
+    for (; command; task_sleep(MS))
+        world_signal(world_find(WORKSTATION, NULL), SIGKILL);
+    EACH_INCLUDED (claim, r)
+        if (!json_count(restores) || !cstr_eq(claim->name, name_of(json_first(restores))))
+            app_delete_restore(claim);
+}
+
 /* Only a failure for want of a backup is final. */
 static const char *try_command(struct restore *r, const char *words, bool *ret_succeeded)
 {
@@ -156,8 +187,16 @@ static const char *try_command(struct restore *r, const char *words, bool *ret_s
     EACH_NODE (m)
         UNTIL(machine_is_ready(m));
     r->choice.since_ns = sim.now_ns;
-    const char *reason =
-        owner_run(sim_text("volume restore %s --yes --from %s%s", words, r->choice.backup, time));
+    const unsigned changes = ledger_count_changes(r->choice.backup);
+    const char *command =
+        sim_text("volume restore %s --yes --from %s%s", words, r->choice.backup, time);
+    if (r->interrupted)
+        interrupt_command(r, command);
+    r->interrupted = false;
+    const char *reason = owner_run(command);
+    if (reason && strstr(reason, "has no snapshot") &&
+        changes == ledger_count_changes(r->choice.backup))
+        sim_fail("a command loses the point that it has shown: %s", reason);
     *ret_succeeded = !reason;
     if (reason)
         EACH_INCLUDED (claim, r)
@@ -224,11 +263,11 @@ static void undo(struct claim *claim)
         sim_fail("an undo gives \"%s\" instead of \"%s\"", claim->rows, claim->replaced);
 }
 
-static void restore_one(struct claim *claim, bool then_undo)
+static void restore_one(struct claim *claim, bool then_undo, const char *held)
 {
     const bool part = sim_chance(4);
     app_stop(claim->app);
-    struct restore r = begin_command();
+    struct restore r = begin_command(held);
     include(&r, claim);
     const bool succeeded =
         sim_below(2) ? create_object(&r, claim, part)
@@ -245,25 +284,45 @@ static void restore_one(struct claim *claim, bool then_undo)
 
 void restore_claim(void)
 {
-    restore_one(&DRAW(PRIMARY->objects.claims), false);
+    restore_one(&DRAW(PRIMARY->objects.claims), false, NULL);
 }
 
 void restore_and_undo(void)
 {
-    restore_one(&DRAW(PRIMARY->objects.claims), true);
+    restore_one(&DRAW(PRIMARY->objects.claims), true, NULL);
 }
 
-void restore_all(void)
+static void restore_selected(const char *held)
 {
     for (int app = 0; app < APPS; app++)
         app_stop(app);
-    struct restore r = begin_command();
+    struct restore r = begin_command(held);
+    r.interrupted = sim_chance(held ? 2 : 4);
     EACH_CLAIM (claim, PRIMARY)
         if (claim->selected)
             include(&r, claim);
     finish(&r, run_command(&r, "--all"));
     for (int app = 0; app < APPS; app++)
         app_start(app);
+}
+
+void restore_all(void)
+{
+    restore_selected(NULL);
+}
+
+void restore_during_commit(void)
+{
+    const char *held = backup_draw(true)->name;
+    const bool all = sim_below(2);
+    restic_hold_commit(held, (unsigned)sim_below(3), all ? CLAIMS : 1);
+    for (int i = 0; i < HOLD_WAIT_S && !restic_holds_commit(); i++)
+        task_sleep(SECOND);
+    if (all)
+        restore_selected(held);
+    else
+        restore_one(&DRAW(PRIMARY->objects.claims), false, held);
+    restic_release_commit();
 }
 
 static bool restore_into_new_claim(struct claim *claim, const char *backup)
@@ -384,14 +443,28 @@ static struct restore begin_file(const struct file *f, int control)
     return r;
 }
 
-void restore_copy(void)
+static void copy_from(const struct file *f)
 {
     bool lacking[APPS] = {0};
-    const struct file *f = choose_file();
     erase(&machines[SPARE]);
     struct restore r = begin_file(f, SPARE);
     install(r.cluster);
     await_volumes(&r, lacking);
+}
+
+void restore_copy(void)
+{
+    copy_from(choose_file());
+}
+
+void restore_copy_during_commit(void)
+{
+    erase(&machines[SPARE]);
+    const struct backup *b = sim_chance(3) ? backup_run_once() : backup_draw(true);
+    const struct file *f = files_download(b);
+    restic_hold_commit(b->name, sim_chance(4), 1 + (unsigned)sim_below(sim_below(2) ? 2 : 6));
+    copy_from(f);
+    restic_release_commit();
 }
 
 /* The worker may finish a job that it has. It gets no other while the control plane is gone. */

@@ -44,6 +44,8 @@ static const struct step {
     {"move", restore_on_other_node},
     {"lost", restore_lost_machine},
     {"copy", restore_copy},
+    {"race", restore_during_commit},
+    {"copy-race", restore_copy_during_commit},
     {"jobs", faults_delete_jobs},
     {"stall", faults_stall_backup},
     {"damage", faults_damage_repository},

@@ -130,7 +130,8 @@ static void put_points(struct volume_job *j, struct json *status)
         all[count++] = p;
     qsort(all, count, sizeof(struct json *), newest_first);
     for (size_t i = 0; i < count && i < VOLUME_JOB_MAX_POINTS; i++)
-        json_append(a, json_array_at(a, status, "points"), json_clone(a, all[i]));
+        json_remove(json_append(a, json_array_at(a, status, "points"), json_clone(a, all[i])),
+                    "claims");
     if (count > VOLUME_JOB_MAX_POINTS)
         json_set_i64(a, status, "omittedPoints", (int64_t)(count - VOLUME_JOB_MAX_POINTS));
 }

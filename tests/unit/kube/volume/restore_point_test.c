@@ -19,7 +19,7 @@ static const char points[] = "["
     POINT("b5bbbbbb0", "b", "daily", 5, READ(5) ", retry: true")
     POINT("b5bbbbbb1", "b", "daily", 7, READ(8))
     POINT("b6bbbbbb", "b", "hourly", 6, READ(6))
-    POINT("c6cccccc", "c", "daily", 6, READ(6))
+    POINT("c6cccccc", "c", "daily", 6, READ(6) ", original: d6dddddd0")
     POINT("c8cccccc", "c", "daily", 8, READ(8))
     POINT("c9cccccc", "c", "weekly", 9, READ(9))
     "]";
@@ -40,6 +40,7 @@ static const struct {
     {OWN ", time: " DAY(2), "a2aaaaaa", ""},
     {OWN ", time: '2030-05-01T00:00:00Z'", "", "the oldest backup of that claim is from 2030-06-01"},
     {OWN ", snapshot: c6cccccc", "c6cccccc", ""},
+    {OWN ", snapshot: d6dddddd", "c6cccccc", ""},
     {OWN ", snapshot: b6bbbbbb", "", "has no snapshot b6bbbbbb"},
     {OWN ", snapshot: b5bbbbbb", "", "several snapshots"},
     {FILE_OF_B(7), "b5bbbbbb1", ""},

@@ -155,6 +155,14 @@ static void a_point_describes_its_run_and_attempt(void **state)
     attempt(&r, (struct attempt){
                     .claims = "ab", .run = 7, .steps = 2, .incomplete = true, .retry = true});
     struct json *point = json_first(points_of(&r, 'b'));
+    const struct json *claims = json_get(point, "claims"), *of_a = json_first(points_of(&r, 'a'));
+    assert_int_equal(json_count(claims), 2);
+    assert_true(json_equal(json_get(claims, "a"), json_get(of_a, "snapshot")));
+    assert_true(json_equal(json_get(claims, "b"), json_get(point, "snapshot")));
+    assert_true(
+        json_equal(json_get(of_a, "original"), json_get(json_at(r.snapshots, 1), "original")));
+    assert_non_null(json_get(of_a, "original"));
+    assert_true(json_remove(point, "claims"));
     assert_true(json_remove(point, "snapshot"));
     assert_int_equal(json_parse(&r.arena,
                                 STR("{\"cluster\":\"own\",\"backupName\":\"daily\","
@@ -164,6 +172,19 @@ static void a_point_describes_its_run_and_attempt(void **state)
                                 NULL, &expected, NULL),
                      0);
     assert_true(json_equal(point, expected));
+}
+
+static void only_the_newest_points_name_their_claims(void **state)
+{
+    enum { NAMED = RESTIC_POINTS_MAX_CLAIMS / CLAIMS };
+    REPOSITORY(r);
+    (void)state;
+    for (int run = 0; run <= NAMED; run++)
+        attempt(&r, (struct attempt){.claims = "abcd", .run = run, .by_0_4_0 = run % 2});
+    attempt(&r, (struct attempt){.claims = "a", .run = NAMED + 1});
+    const struct json *p = json_first(points_of(&r, 'a'));
+    for (int run = NAMED + 1; run >= 0; run--, p = p->next)
+        assert_int_equal(json_count(json_get(p, "claims")), run && run <= NAMED ? CLAIMS : 0);
 }
 
 static void release_0_4_0_takes_no_unfinished_snapshot_for_a_backup(void **state)
@@ -314,18 +335,27 @@ static void check_points(const struct json *before, const struct json *now, int 
     }
 }
 
+/* The snapshots of an attempt's other claims may expire first. */
+static const struct json *own_points_of(struct repository *r, int claim)
+{
+    struct json *points = points_of(r, (char)('a' + claim));
+    for (struct json *p = json_first(points); p; p = p->next)
+        json_remove(p, "claims");
+    return points;
+}
+
 static void expire_with_interruptions(struct repository *r, int keep)
 {
     const struct json *before[CLAIMS];
     for (int i = 0; i < CLAIMS; i++)
-        before[i] = points_of(r, (char)('a' + i));
+        before[i] = own_points_of(r, i);
     for (struct json *ids; json_count(ids = expired(r, keep));) {
         do {
             const uint32_t index = (uint32_t)draw(r, (int)json_count(ids));
             forget(r, json_str(json_at(ids, index)));
             json_remove_at(ids, index);
             for (int i = 0; i < CLAIMS; i++)
-                check_points(before[i], points_of(r, (char)('a' + i)), keep);
+                check_points(before[i], own_points_of(r, i), keep);
         } while (json_count(ids) && draw(r, 4));
     }
 }
@@ -359,6 +389,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_point_describes_its_run_and_attempt),
+        cmocka_unit_test(only_the_newest_points_name_their_claims),
         cmocka_unit_test(release_0_4_0_takes_no_unfinished_snapshot_for_a_backup),
         cmocka_unit_test(the_volumes_of_a_pod_choose_one_attempt),
         cmocka_unit_test(an_unfinished_snapshot_of_0_4_0_is_not_guessed_into_a_run),
