@@ -14,7 +14,7 @@ from pathlib import Path
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / name) for name in ("lib", "docs")]
 import cluster  # noqa: E402
-import migrate_test  # noqa: E402
+import migrate_disk_long  # noqa: E402
 import steps  # noqa: E402
 import stolen_disk  # noqa: E402
 from control import expect  # noqa: E402
@@ -25,7 +25,7 @@ SECRET = "canary-51c07be93a"
 
 
 def a_migrated_disk_loses_its_keys() -> None:
-    m = migrate_test.Machine(Path(cluster.BUILD, "test-encryption-migrated"))
+    m = migrate_disk_long.Machine(Path(cluster.BUILD, "test-encryption-migrated"))
     tpm = None
     try:
         m.prepare()
@@ -55,7 +55,7 @@ def a_migrated_disk_loses_its_keys() -> None:
             tpm.wait(30)
             (m.dir / "tpm/socket").unlink(missing_ok=True)
             same(stolen_disk.search_image(m.disk.path, [*values, b"precious"]), set())
-        migrate_test.check_fat(m.disk)
+        migrate_disk_long.check_fat(m.disk)
         m.launch(m.disk.drive("virtio-blk-pci"), firmware=True)
         m.wait("sealed by the TPM of the machine")
     finally:

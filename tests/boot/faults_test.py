@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # timeout: 900
 """What a booted node survives and what it refuses: killed roles and shims, containers beyond their limits, a
-fork bomb, a log flood, a full disk, power cuts while a client writes, a wrong keelson.yaml, a damaged log."""
+fork bomb, a log flood, a full disk, power cuts while a client writes, a wrong keelson.yaml, a damaged log.
+The fork bomb and the log flood need EXHAUSTIVE=1."""
 
 import itertools
 import json
@@ -354,6 +355,8 @@ def main():
         ("the plug is pulled while a client writes: nothing acknowledged is lost", t.power_cuts),
         ("a damaged log is refused by name and place", t.damaged_log),
     )
+    if not os.environ.get("EXHAUSTIVE"):
+        steps = [s for s in steps if s[1] not in (t.fork_bomb, t.log_flood)]
     try:
         for name, fn in steps:
             began = time.time()

@@ -12,7 +12,7 @@ import pages  # noqa: E402
 import releases  # noqa: E402
 import slots  # noqa: E402
 import steps  # noqa: E402
-from migrate_test import PAGE, check_fat, slot  # noqa: E402
+from migrate_disk_long import PAGE, check_fat, slot  # noqa: E402
 from pc import run  # noqa: E402
 from pods import same, until  # noqa: E402
 from released_build import release_build  # noqa: E402

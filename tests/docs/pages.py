@@ -66,7 +66,7 @@ RUN_BY = {
     "docs/operate/machines.md#Reset a node": "tests/cluster/machine/machine_api_test.py",
     "docs/operate/logs.md": LOGS,
     "docs/operate/logs.md#Read the previous boot": RESCUE_BOOT,
-    "docs/operate/migrate.md": "tests/boot/migrate_test.py",
+    "docs/operate/migrate.md": "tests/boot/migrate_disk_long.py",
     "docs/operate/migrate.md#Migrate a running node": "tests/boot/migrate_long.py",
     "docs/operate/monitoring.md": GUIDES,
     "docs/operate/notifications.md": "tests/cluster/machine/notify_test.py",

@@ -2,9 +2,10 @@
 # timeout: 1200
 # guests: 2
 """console_test.py [WORD...]: the web console in Chromium, against a real cluster. With words, only the steps whose
-module or name has one. Needs root."""
+module or name has one. The steps that add and lose nodes take EXHAUSTIVE=1. Needs root."""
 
 import functools
+import os
 import sys
 from pathlib import Path
 from typing import Callable
@@ -34,7 +35,7 @@ def all_commands_of_the_guide_have_run(shop: Shop, _: Page) -> None:
 STEPS: list[Callable[[Shop, Page], None]] = [
     *access_steps.STEPS, all_commands_of_the_guide_have_run,
     *editor_steps.STEPS, *workload_steps.STEPS, *model_steps.STEPS, *view_steps.STEPS, *daily_steps.STEPS,
-    *backup_steps.QUICK_STEPS, *notifier_steps.STEPS, *node_steps.STEPS]
+    *backup_steps.QUICK_STEPS, *notifier_steps.STEPS, *(node_steps.STEPS if os.environ.get("EXHAUSTIVE") else [])]
 
 
 def start(shop: Shop) -> None:

@@ -1,4 +1,4 @@
-/* Migration, with programs of a few kilobytes. tests/boot/migrate_test.py has a real disk. */
+/* Migration, with programs of a few kilobytes. tests/boot/migrate_disk_long.py has a real disk. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

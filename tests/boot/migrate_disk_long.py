@@ -84,7 +84,7 @@ def the_command_keeps_the_old_kernel_image_and_the_state_partition(m: Machine) -
     state = m.disk.partitions()["KEELSON-STATE"]
     m.shell.env["DISK"] = str(m.disk.path)
     assert f"The next boot tries {releases.current()}" in m.shell.run(PAGE, "Migrate a disk")
-    m.shell.check_all_run("tests/boot/migrate_test.py")
+    m.shell.check_all_run("tests/boot/migrate_disk_long.py")
     m.leaves_alone(m.disk.path, 0, "The next boot tries")
     same(m.disk.partitions()["KEELSON-STATE"], state)
     check_fat(m.disk)
