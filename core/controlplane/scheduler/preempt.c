@@ -7,7 +7,7 @@
 #include "lib/base/limits.h"
 #include "controlplane/scheduler/filter_cache.h"
 
-enum { CANDIDATES = 100 };
+enum { CANDIDATES = 100, NAMESPACE_BUDGETS_BYTES = 8 * 1024 * 1024 };
 
 /* ---- budgets ---- */
 
@@ -21,26 +21,47 @@ struct budget {
 struct budgets {
     struct arena *arena;
     const struct cache *cache;
-    struct map read; /* uid -> struct budget */
+    struct map read;   /* uid -> struct budget */
+    struct map arenas; /* namespace -> struct arena of its budgets, so that it cannot displace others */
     const struct sched_placed *victim;
     bool over;
 };
 
+static struct arena *arena_of(struct budgets *all, const char *namespace)
+{
+    struct arena *a = map_get(&all->arenas, str_of(namespace));
+    if (a || !(a = arena_alloc(all->arena, sizeof *a)))
+        return a;
+    arena_init(a, NAMESPACE_BUDGETS_BYTES);
+    return map_set(&all->arenas, str_of(namespace), a, NULL) < 0 ? NULL : a;
+}
+
+static void free_arena(void *a)
+{
+    arena_done(a);
+}
+
+/* NULL: there is no room for it. */
 static struct budget *budget_of(struct budgets *all, const struct object *o)
 {
     struct budget *b = map_get(&all->read, str_of(o->uid));
     if (b)
         return b;
+    struct arena *a = arena_of(all, o->namespace);
+    if (!a || a->failed)
+        return NULL;
     struct arena scratch CLEANUP_ARENA;
     arena_init(&scratch, LIMIT_REQUEST_ARENA);
-    b = arena_zalloc(all->arena, sizeof *b);
+    b = arena_zalloc(a, sizeof *b);
     const struct json *tree = b ? object_json(o, &scratch) : NULL;
-    const struct json *selector = json_clone(all->arena, json_path(tree, "spec.selector"));
-    if (!tree || selector_from_object(all->arena, selector, &b->selector, NULL) < 0)
+    const struct json *selector = json_clone(a, json_path(tree, "spec.selector"));
+    if (!tree)
         return NULL;
+    if (selector_from_object(a, selector, &b->selector, NULL) < 0)
+        b->selector = (struct selector){0};
     b->allowed = json_path_i64(tree, "status.disruptionsAllowed", 0);
-    b->disrupted = json_clone(all->arena, json_path(tree, "status.disruptedPods"));
-    return map_set(&all->read, str_of(o->uid), b, NULL) < 0 ? NULL : b;
+    b->disrupted = json_clone(a, json_path(tree, "status.disruptedPods"));
+    return a->failed || map_set(&all->read, str_of(o->uid), b, NULL) < 0 ? NULL : b;
 }
 
 static bool charge(void *ctx, struct object *o)
@@ -48,6 +69,7 @@ static bool charge(void *ctx, struct object *o)
     struct budgets *all = ctx;
     const struct sched_placed *p = all->victim;
     struct budget *b = budget_of(all, o);
+    all->over |= !b; /* it may protect the pod */
     if (!b || !b->selector.term_count || !selector_matches(&b->selector, p->class->labels) || json_get(b->disrupted, p->name))
         return true;
     b->left = (b->node == p->node ? b->left : b->allowed) - 1;
@@ -271,6 +293,7 @@ void sched_preempt(struct sched_cycle *c, const struct sched_choice *choice, con
             best = one;
     }
     map_done(&all.read, NULL);
+    map_done(&all.arenas, free_arena);
     c->reasons = NULL;
     if (found)
         *ret_preemption = (struct sched_preemption){best.node, best.victims, best.count, false};

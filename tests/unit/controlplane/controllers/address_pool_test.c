@@ -22,13 +22,16 @@
 static struct unit_fixture f;
 
 /* Node n1 has 192.0.2.1, and the API has the virtual IP 192.0.2.2. */
-static void start(const char *pool, const char *service)
+static void begin(void)
 {
     unit_open(&f);
     f.ctl.api_addrs[1] = (struct net_addr){.family = 4, .ip = {192, 0, 2, 2}};
     f.ctl.pod_range = cluster_net_default.pods;
     unit_start(&f, load_balancer_start);
-    unit_list(&f, SERVICES, 2, service);
+}
+
+static void list_the_rest(const char *pool)
+{
     unit_list(&f, "/apis/machine.keelson.dev/v1alpha1/addresspools", 2, pool);
     unit_list(&f, "/apis/discovery.k8s.io/v1/endpointslices", 2, "");
     unit_list(&f, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", 2, "");
@@ -36,6 +39,13 @@ static void start(const char *pool, const char *service)
               "{" META("kube-system",
                        ",\"annotations\":{\"keelson.dev/node-load-balancers\":\"auto\"}") "}");
     unit_list(&f, NODES, 2, NODE("n1", "192.0.2.1"));
+}
+
+static void start(const char *pool, const char *service)
+{
+    begin();
+    unit_list(&f, SERVICES, 2, service);
+    list_the_rest(pool);
 }
 
 static int stop(void **state)
@@ -124,6 +134,24 @@ static void an_address_that_a_node_gets_later_is_kept_and_reported(void **state)
     expect_written("but 192.0.2.3 is the address of node n2", true);
 }
 
+#define SHARING ",\"annotations\":{\"metallb.io/allow-shared-ip\":\"key\"}"
+
+#define BALANCER   "\"spec\":{\"type\":\"LoadBalancer\",\"ports\":[{\"port\":80}]}"
+#define LARGE_META META("t#", ",\"namespace\":\"b\",\"finalizers\":[@]" SHARING)
+
+static void large_services_with_the_same_sharing_key_stop_no_other(void **state)
+{
+    (void)state;
+    begin();
+    unit_list_large(&f, SERVICES,
+                    "{" LARGE_META "," BALANCER ",\"status\":{" ASSIGNED("192.0.2.1#") "}}", 4,
+                    1400 * 1000);
+    list_the_rest(POOL("192.0.2.3-192.0.2.99"));
+    unit_event(&f, SERVICES, "ADDED",
+               "{" META("s", ",\"namespace\":\"a\"" SHARING) "," BALANCER "}");
+    expect_written("\"ip\":\"192.0.2.3\"", true);
+}
+
 #define T(f) cmocka_unit_test_teardown(f, stop)
 int main(void)
 {
@@ -133,6 +161,7 @@ int main(void)
         T(pods_addresses_are_not_assigned),
         T(other_services_addresses_are_skipped),
         T(an_external_ip_cannot_be_requested),
+        T(large_services_with_the_same_sharing_key_stop_no_other),
         T(the_virtual_ip_cannot_be_requested),
         T(a_requested_node_serves_the_service_itself),
         T(an_address_that_a_node_gets_later_is_kept_and_reported),
