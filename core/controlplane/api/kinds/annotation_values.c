@@ -3,13 +3,21 @@
 
 #include "controlplane/api/kinds/node_selector_values.h"
 #include "controlplane/api/local.h"
+#include "controlplane/api/metrics/costs.h"
 #include "kube/machine_api/cluster_switch.h"
+#include "kube/machine_api/ingress_settings.h"
+#include "kube/machine_api/route_set.h"
 #include "kube/object_restore/object.h"
+#include "kube/schema/gateway_api.h"
 #include "kube/volume/deleted_volumes.h"
 #include "kube/volume/storage.h"
+#include "kube/volume/volume_backup.h"
 #include "kube/volume/volume_copy.h"
 #include "kube/volume/volume_encryption.h"
+#include "lib/base/limits.h"
 #include "lib/codec/names.h"
+#include "lib/codec/pem.h"
+#include "lib/net/http/http_url.h"
 #include "lib/port/runtime.h"
 #include "lib/port/tunnel.h"
 
@@ -66,10 +74,81 @@ static const char *networks_rule(struct str rest)
     return NULL;
 }
 
+static const char *hold_rule(struct str value)
+{
+    return str_is(value, "true") ? NULL : "must be true: any value holds the claim's pods";
+}
+
+static const char *price_rule(struct str value)
+{
+    double price;
+    return costs_price_parse(value, &price) ? NULL : "must be an hourly price, like 0.03";
+}
+
+static const char *port_rule(struct str value)
+{
+    int64_t port;
+    return ingress_port_parse(value, &port) ? NULL : "must be a port, or 0 for none";
+}
+
+static const char *count_rule(struct str value)
+{
+    int64_t count;
+    return ingress_count_parse(value, &count) ? NULL : "must be a number";
+}
+
+static const char *ranges_rule(struct str value)
+{
+    CLEANUP_ARENA struct arena a;
+    struct json *list;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    return ingress_ranges_parse(&a, value, &list) ? NULL
+                                                  : "must be a comma-separated list of CIDRs";
+}
+
+static const char *annotations_rule(struct str value)
+{
+    CLEANUP_ARENA struct arena a;
+    struct json *object;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    return ingress_annotations_parse(&a, value, &object) ? NULL
+                                                         : "must be a JSON object of strings";
+}
+
+static const char *placement_rule(struct str value)
+{
+    return str_is(value, "dedicated") || str_is(value, "nodes") ? NULL
+                                                                : "must be dedicated or nodes";
+}
+
+static const char *addresses_rule(struct str rest)
+{
+    struct str entry;
+    struct net_addr addr;
+    if (!placement_rule(rest))
+        return NULL;
+    while (str_split(&rest, ',', &entry))
+        if (str_trim(entry).n && net_addr_parse(str_trim(entry), false, &addr) < 0)
+            return "must be dedicated, nodes, or a comma-separated list of IP addresses";
+    return NULL;
+}
+
+static const char *https_rule(struct str value)
+{
+    struct http_url url;
+    return http_url_parse(value, &url, NULL) == 0 && url.https ? NULL : "must be an https URL";
+}
+
+static const char *pem_rule(struct str value)
+{
+    struct pem_block block;
+    return pem_next(&value, &block, NULL) == 0 ? NULL : "must be certificates in PEM";
+}
+
 struct annotation {
     const char *key; /* NULL ends a list */
     const char *(*rule)(struct str value);
-    bool is_harmless; /* a bad value has always meant "off", so it only gets a warning */
+    bool is_harmless; /* the object has always worked with a bad value, which only gets a warning */
 };
 
 static const struct annotation of_any_kind[] = {{OWN "trial-exempt", boolean_rule, true}, {0}};
@@ -77,17 +156,47 @@ static const struct annotation of_pod[] = {{OWN "networks", networks_rule, false
 static const struct annotation of_claim[] = {{STORAGE_COPY_MODE, copy_mode_rule, false},
                                              {STORAGE_MAX_PAUSE_SECONDS, pause_rule, false},
                                              {STORAGE_ENCRYPTED, boolean_rule, false},
+                                             {VOLUME_RESTORE_HOLD, hold_rule, true},
                                              {0}};
-static const struct annotation of_volume[] = {
-    {STORAGE_ENCRYPTED, boolean_rule, false}, {STORAGE_KEEP_DELETED, boolean_rule, true}, {0}};
+static const struct annotation of_volume[] = {{STORAGE_ENCRYPTED, boolean_rule, false},
+                                              {STORAGE_KEEP_DELETED, boolean_rule, true},
+                                              {COST_ANNOTATION "storage", price_rule, true},
+                                              {0}};
+static const struct annotation of_storage_class[] = {{COST_ANNOTATION "storage", price_rule, true},
+                                                     {0}};
 static const struct annotation of_service[] = {{OWN "address-pool", names_dns1123_subdomain, false},
                                                {OWN "metallb-annotations", boolean_rule, true},
                                                {0}};
-static const struct annotation of_node[] = {{OWN "tunnel", tunnel_rule, false}, {0}};
+static const struct annotation of_node[] = {
+    {OWN "tunnel", tunnel_rule, false},           {COST_ANNOTATION "cpu", price_rule, true},
+    {COST_ANNOTATION "memory", price_rule, true}, {COST_ANNOTATION "gpu", price_rule, true},
+    {COST_ANNOTATION "total", price_rule, true},  {0}};
 static const struct annotation of_namespace[] = {{SWITCH_CLASSLESS_INGRESS, switch_rule, true},
                                                  {SWITCH_NODE_LOAD_BALANCERS, switch_rule, true},
                                                  {SWITCH_OWNER_CHANGES, switch_rule, true},
                                                  {0}};
+/* IngressClass and GatewayClass */
+static const struct annotation of_class[] = {
+    {INGRESS_ANNOTATION "http-port", port_rule, false},
+    {INGRESS_ANNOTATION "https-port", port_rule, false},
+    {INGRESS_ANNOTATION "load-balancer-class", names_qualified, false},
+    {INGRESS_ANNOTATION "service-annotations", annotations_rule, false},
+    {INGRESS_ANNOTATION "metrics-port", port_rule, true},
+    {INGRESS_ANNOTATION "metrics-from", ranges_rule, true},
+    {INGRESS_ANNOTATION "proxy-protocol-from", ranges_rule, true},
+    {INGRESS_ANNOTATION "trusted-proxies", ranges_rule, true},
+    {INGRESS_ANNOTATION "client-connections", count_rule, true},
+    {INGRESS_ANNOTATION "access-log", boolean_rule, true},
+    {INGRESS_ANNOTATION "shared-hosts", boolean_rule, true},
+    {INGRESS_ANNOTATION "external-names", boolean_rule, true},
+    {INGRESS_ANNOTATION "node-ports", boolean_rule, true},
+    {INGRESS_ANNOTATION "acme-directory", https_rule, true},
+    {INGRESS_ANNOTATION "acme-trust", pem_rule, true},
+    {0}};
+static const struct annotation of_ingress_class[] = {
+    {INGRESS_ANNOTATION "address", addresses_rule, false}, {0}};
+static const struct annotation of_gateway[] = {{INGRESS_ANNOTATION "address", placement_rule, true},
+                                               {0}};
 
 /* ---- where they are ---- */
 
@@ -165,6 +274,32 @@ static void check_core(struct write *w)
                 check(w, NULL, w->object, kinds[i].list);
 }
 
+static void warn_of_class_settings(struct write *w, const char *class_kind)
+{
+    const struct json *all = json_path(w->object, "metadata.annotations");
+    for (const struct annotation *s = of_class; all && s->key; s++)
+        if (json_get(all, s->key) && !json_get(json_path(w->old, "metadata.annotations"), s->key))
+            request_warn(w->r, "the annotation %s has no effect here: set it on the %s", s->key,
+                         class_kind);
+}
+
+static void check_routing(struct write *w)
+{
+    const struct str resource = w->r->url.resource;
+    if (str_is(resource, "ingressclasses")) {
+        check(w, NULL, w->object, of_class);
+        check(w, NULL, w->object, of_ingress_class);
+    } else if (str_is(resource, "gatewayclasses")) {
+        check(w, NULL, w->object, of_class);
+        check(w, NULL, w->object, of_gateway);
+    } else if (str_is(resource, "gateways")) {
+        check(w, NULL, w->object, of_gateway);
+        warn_of_class_settings(w, "GatewayClass");
+    } else if (str_is(resource, "ingresses")) {
+        warn_of_class_settings(w, "IngressClass");
+    }
+}
+
 void annotation_values_validate(struct write *w)
 {
     const struct str group = w->r->url.group;
@@ -176,4 +311,8 @@ void annotation_values_validate(struct write *w)
                        json_path(w->object, "spec.jobTemplate"));
     else if (str_is(group, "apps") || str_is(group, "batch"))
         check_workload(w, NULL, w->object);
+    else if (str_is(group, "networking.k8s.io") || str_is(group, GATEWAY_GROUP))
+        check_routing(w);
+    else if (str_is(group, "storage.k8s.io") && str_is(w->r->url.resource, "storageclasses"))
+        check(w, NULL, w->object, of_storage_class);
 }

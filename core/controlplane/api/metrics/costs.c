@@ -6,8 +6,6 @@
 #include "kube/volume/storage.h"
 #include "lib/codec/condition.h"
 
-#define ANNOTATION "costs.keelson.dev/"
-
 const char *const cost_part_names[COST_PARTS] = {
     [COST_CPU] = "cpu",         [COST_MEMORY] = "memory", [COST_GPU] = "gpu",
     [COST_STORAGE] = "storage", [COST_SHARED] = "shared", [COST_IDLE] = "idle",
@@ -73,7 +71,7 @@ static double configured(const struct costs *c, const char *key)
     return object_scan_number(json_get(c->prices, key));
 }
 
-static bool price_read(struct str text, double *ret_price)
+bool costs_price_parse(struct str text, double *ret_price)
 {
     char *end;
     double price = strtod(text.p, &end);
@@ -86,9 +84,9 @@ static bool price_read(struct str text, double *ret_price)
 static bool annotated(struct object_scan *s, const struct json *object, size_t part,
                       double *ret_price)
 {
-    const char *key = arena_printf(&s->scratch, ANNOTATION "%s", cost_part_names[part]);
+    const char *key = arena_printf(&s->scratch, COST_ANNOTATION "%s", cost_part_names[part]);
     const struct json *text = key ? json_get(json_path(object, "metadata.annotations"), key) : NULL;
-    if (!text || price_read(json_str(text), ret_price))
+    if (!text || costs_price_parse(json_str(text), ret_price))
         return text != NULL;
     request_warn(s->request, "%s: annotation %s is ignored: it must be an hourly price, like 0.03",
                  json_path_cstr(object, "metadata.name"), key);

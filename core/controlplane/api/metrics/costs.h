@@ -129,4 +129,8 @@ void costs_usage_cancel(struct costs *c);
 const double *costs_usage_of(struct costs *c, const struct json *pod,
                              const struct json *container); /* or NULL */
 
+#define COST_ANNOTATION "costs.keelson.dev/"
+/* The value of such an annotation, which is terminated. False: it is no price. */
+bool costs_price_parse(struct str text, double *ret_price);
+
 #endif

@@ -5,6 +5,7 @@
 #include "controlplane/controllers/ingress/dedicated.h"
 #include "controlplane/controllers/ingress/restriction.h"
 #include "kube/cel/regex/regex.h"
+#include "kube/machine_api/ingress_settings.h"
 #include "lib/base/limits.h"
 #include "lib/codec/pem.h"
 #include "lib/port/crypto.h"
@@ -30,9 +31,9 @@ const struct json *class_get(struct job *j, enum routing_kind kind, const char *
 int64_t class_port(struct job *j, const char *annotation, int64_t otherwise)
 {
     struct str text = annotation_of(j->class, annotation);
-    uint64_t port;
-    if (text.n && str_to_u64(text, &port) == 0 && port <= UINT16_MAX)
-        return (int64_t)port;
+    int64_t port;
+    if (text.n && ingress_port_parse(text, &port))
+        return port;
     if (text.n)
         job_problem(j, job_text(j, "%s of its class is not a valid port, so no port is opened",
                                 annotation));
@@ -41,20 +42,8 @@ int64_t class_port(struct job *j, const char *annotation, int64_t otherwise)
 
 struct json *ranges_of(struct job *j, struct str text)
 {
-    struct json *list = json_new(j->a, JSON_ARRAY);
-    struct net_prefix prefix;
-    struct str part;
-    while (str_split(&text, ',', &part)) {
-        if (!(part = str_trim(part)).n)
-            continue;
-        if (net_addr_parse(part, false, &prefix.addr) == 0)
-            part = str_of(
-                job_text(j, STR_FMT "/%d", STR_ARG(part), prefix.addr.family == 4 ? 32 : 128));
-        if (net_prefix_parse(part, &prefix) < 0)
-            return NULL;
-        json_append(j->a, list, json_new_str(j->a, part));
-    }
-    return list;
+    struct json *list;
+    return ingress_ranges_parse(j->a, text, &list) ? list : NULL;
 }
 
 static struct json *class_ranges(struct job *j, const char *annotation)
@@ -85,7 +74,7 @@ static void set_client_connections(struct job *j, struct json *port)
 {
     const struct str text = annotation_of(j->class, INGRESS_ANNOTATION "client-connections");
     int64_t n;
-    if (text.n && str_to_i64(text, &n) == 0 && n >= 0)
+    if (text.n && ingress_count_parse(text, &n))
         json_set_i64(j->a, port, "clientConnections", n);
     else if (text.n)
         job_problem(j, INGRESS_ANNOTATION

@@ -4,6 +4,7 @@
 #include "controlplane/controllers/ingress/dedicated.h"
 #include "kube/client/plan_outcome.h"
 #include "kube/machine_api/address_pool.h"
+#include "kube/machine_api/ingress_settings.h"
 #include "lib/codec/condition.h"
 #include "lib/codec/json_index.h"
 
@@ -264,10 +265,7 @@ static bool read_settings(struct job *j, struct json **ret_annotations)
     const struct str text = annotation_of(j->class, DEDICATED_ANNOTATIONS),
                      node_ports = annotation_of(j->class, NODE_PORTS);
     struct json *annotations = NULL;
-    bool valid = !text.n || (json_parse(j->a, text, NULL, &annotations, NULL) == 0 &&
-                             json_is(annotations, JSON_OBJECT));
-    JSON_EACH (member, annotations)
-        valid &= json_is(member, JSON_STRING);
+    const bool valid = !text.n || ingress_annotations_parse(j->a, text, &annotations);
     if (!valid)
         job_problem(j, "Its Service is not written: " DEDICATED_ANNOTATIONS
                        " of the class must be a JSON object of strings");

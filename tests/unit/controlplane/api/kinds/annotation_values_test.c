@@ -6,6 +6,10 @@
 #define CLAIMS CORE "persistentvolumeclaims"
 #define SETS   "/apis/apps/v1/namespaces/default/statefulsets"
 #define OWN    "machine.keelson.dev/"
+#define ROUTES "ingress.keelson.dev/"
+
+#define NETWORKING "/apis/networking.k8s.io/v1/"
+#define GATEWAYS   "/apis/gateway.networking.k8s.io/v1/"
 
 #define META(key, value) "\"metadata\":{\"name\":\"x\",\"annotations\":{\"" key "\":\"" value "\"}}"
 #define CLAIM_SPEC \
@@ -24,6 +28,17 @@
         "\"annotations\":{\"" OWN "copy-mode\":\"" value "\"}}," CLAIM_SPEC "}}}]") "}"
 #define SERVICE(key, value) "{" META(key, value) ",\"spec\":{\"ports\":[{\"port\":80}]}}"
 #define PLAIN(key, value)   "{" META(key, value) "}"
+#define CLASS(key, value)   "{" META(key, value) ",\"spec\":{\"controller\":\"keelson.dev/ingress\"}}"
+#define GATEWAY_CLASS(key, value) \
+    "{" META(key, value) ",\"spec\":{\"controllerName\":\"keelson.dev/ingress\"}}"
+#define GATEWAY(key, value)                                                                      \
+    "{" META(key, value) ",\"spec\":{\"gatewayClassName\":\"x\",\"listeners\":[{\"name\":\"a\"," \
+                         "\"port\":80,\"protocol\":\"HTTP\"}]}}"
+#define INGRESS(key, value)                                                                      \
+    "{" META(key, value) ",\"spec\":{\"defaultBackend\":{\"service\":{\"name\":\"a\",\"port\":{" \
+                         "\"number\":80}}}}}"
+#define STORAGE_CLASS(key, value) "{" META(key, value) ",\"provisioner\":\"a\"}"
+#define CLASSES                   NETWORKING "ingressclasses"
 
 static void bad_values_are_refused(void **state)
 {
@@ -37,6 +52,12 @@ static void bad_values_are_refused(void **state)
         ROW(CORE "pods", POD, OWN "networks", "a,b,c,d,", "a,b,c,d,e"),
         ROW(CORE "services", SERVICE, OWN "address-pool", "lan", "no pool"),
         ROW("/api/v1/nodes", PLAIN, OWN "tunnel", "wireguard", "wg"),
+        ROW(CLASSES, CLASS, ROUTES "http-port", "0", "65536"),
+        ROW(CLASSES, CLASS, ROUTES "https-port", "8443", "https"),
+        ROW(CLASSES, CLASS, ROUTES "address", "192.0.2.1, 2001:db8::1,", "192.0.2.1,nodes"),
+        ROW(CLASSES, CLASS, ROUTES "address", "dedicated", "Dedicated"),
+        ROW(CLASSES, CLASS, ROUTES "load-balancer-class", "example.com/lb", "my lb"),
+        ROW(CLASSES, CLASS, ROUTES "service-annotations", "{}", "{\\\"a\\\":1}"),
         {SETS, SET(CLAIM(OWN "copy-mode", "live")), SET(CLAIM(OWN "copy-mode", "fast"))},
         {CORE "pods", SCRATCH("live"), SCRATCH("fast")},
     };
@@ -58,6 +79,7 @@ static void what_an_earlier_release_ran_is_accepted_with_a_warning(void **state)
         {CORE "services", SERVICE(OWN "metallb-annotations", "1")},
         {CORE "configmaps", PLAIN(OWN "trial-exempt", "True")},
         {"/api/v1/namespaces", PLAIN("keelson.dev/classless-ingress", "off")},
+        {CLASSES "?fieldManager=" RESTORE_MANAGER, CLASS(ROUTES "http-port", "off")},
         {CLAIMS "?fieldManager=" RESTORE_MANAGER, CLAIM(OWN "copy-mode", "fast")},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -65,6 +87,44 @@ static void what_an_earlier_release_ran_is_accepted_with_a_warning(void **state)
         expect(created, 201);
         assert_non_null(strstr(created->warning, "has an invalid value: it must be"));
     }
+}
+
+static void a_bad_value_with_which_the_object_works_gets_a_warning(void **state)
+{
+    static const char *const rows[][3] = {
+        ROW(CLASSES, CLASS, ROUTES "trusted-proxies", "10.0.0.0/8, ::1,", "10.0.0.0/33"),
+        ROW(CLASSES, CLASS, ROUTES "proxy-protocol-from", "10.0.0.1", "all"),
+        ROW(CLASSES, CLASS, ROUTES "metrics-from", "0.0.0.0/0", "*"),
+        ROW(CLASSES, CLASS, ROUTES "metrics-port", "0", "off"),
+        ROW(CLASSES, CLASS, ROUTES "client-connections", "0", "-1"),
+        ROW(CLASSES, CLASS, ROUTES "access-log", "false", "off"),
+        ROW(CLASSES, CLASS, ROUTES "shared-hosts", "true", "yes"),
+        ROW(CLASSES, CLASS, ROUTES "external-names", "true", "yes"),
+        ROW(CLASSES, CLASS, ROUTES "node-ports", "true", "yes"),
+        ROW(CLASSES, CLASS, ROUTES "acme-directory", "https://ca.test/d", "http://ca.test/d"),
+        ROW(CLASSES, CLASS, ROUTES "acme-trust",
+            "-----BEGIN CERTIFICATE-----\\nAAAA\\n-----END CERTIFICATE-----", "AAAA"),
+        ROW(GATEWAYS "gatewayclasses", GATEWAY_CLASS, ROUTES "trusted-proxies", "::1", "any"),
+        ROW(GATEWAYS "gatewayclasses", GATEWAY_CLASS, ROUTES "address", "nodes", "192.0.2.1"),
+        ROW(GATEWAYS "namespaces/default/gateways", GATEWAY, ROUTES "address", "nodes", "own"),
+        {GATEWAYS "namespaces/default/gateways", GATEWAY("a", "1"),
+         GATEWAY(ROUTES "http-port", "1")},
+        {NETWORKING "namespaces/default/ingresses", INGRESS("a", "1"),
+         INGRESS(ROUTES "http-port", "1")},
+        ROW(CLAIMS, CLAIM, OWN "awaits-restore", "true", "false"),
+        ROW("/api/v1/nodes", PLAIN, "costs.keelson.dev/cpu", "3e-2", "$0.03"),
+        ROW("/apis/storage.k8s.io/v1/storageclasses", STORAGE_CLASS, "costs.keelson.dev/storage",
+            "0", "-1"),
+    };
+    struct fixture *f = *state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
+        for (int is_bad = 0; is_bad < 2; is_bad++) {
+            const char *path = arena_printf(&f->arena, "%s?dryRun=All", rows[i][0]);
+            const struct answer *created = ask(f, "POST", path, rows[i][1 + is_bad]);
+            expect(created, 201);
+            if ((strstr(created->warning, "keelson.dev/") != NULL) != is_bad)
+                fail_msg("%s: %s", rows[i][1 + is_bad], created->warning);
+        }
 }
 
 static struct answer *patch(struct fixture *f, const char *body)
@@ -97,6 +157,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(bad_values_are_refused),
         TEST(what_an_earlier_release_ran_is_accepted_with_a_warning),
+        TEST(a_bad_value_with_which_the_object_works_gets_a_warning),
         TEST(a_value_from_a_stored_template_is_accepted_and_stays_updatable),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
