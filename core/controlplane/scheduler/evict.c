@@ -36,9 +36,11 @@ void evictions_done(struct evictions *all)
 
 static void failed(struct eviction *e, const char *why)
 {
-    log_warn("preempting pod %s/%s: %s", e->victim.namespace, e->victim.name, why);
+    struct err err = {0};
+    err_set(&err, E_UNAVAILABLE, "preempting pod %s/%s: %s", e->victim.namespace, e->victim.name, why);
+    log_warn("%s", err.text);
     if (e->victim.uid && e->preemptor.uid)
-        e->all->failed(e->all->ctx, e->victim.uid, e->preemptor.uid);
+        e->all->failed(e->all->ctx, e->victim.uid, e->preemptor.uid, err.text);
     eviction_free(e);
 }
 

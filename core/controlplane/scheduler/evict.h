@@ -5,8 +5,8 @@
 #include "controlplane/scheduler/preempt.h"
 #include "controlplane/scheduler/report.h"
 
-/* The victim could not be ended; it was logged why. Both are uids. */
-typedef void evict_failed_fn(void *ctx, const char *victim, const char *preemptor);
+/* The victim could not be ended. Both are uids. */
+typedef void evict_failed_fn(void *ctx, const char *victim, const char *preemptor, const char *message);
 
 struct evictions {
     struct reports *reports;

@@ -1,6 +1,7 @@
 /* The scheduler's loop: what changes, what is tried, what comes of it. See sched.h. */
 #include "controlplane/scheduler/sched.h"
 
+#include "kube/client/failing_keys.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
@@ -18,7 +19,7 @@
 #define COMPONENT "scheduler"
 #define PODS "/api/v1/pods"
 
-enum { TURN_PODS = 16, EXPIRE_EVERY_MS = 10 * 1000 };
+enum { TURN_PODS = 16, EXPIRE_EVERY_MS = 10 * 1000, KEY_BYTES = 512 };
 
 struct sched {
     struct sched_host host; /* first */
@@ -31,6 +32,7 @@ struct sched {
     struct reports reports;
     struct evictions evictions;
     struct binder binder;
+    struct failing_keys failing; /* pods, by NAMESPACE/NAME */
     struct sched_metrics *metrics;
     struct loop_task task;
     struct activity_callback task_callback;
@@ -55,6 +57,19 @@ static void wake(struct sched *s)
 static void count_attempt(struct sched *s, const struct sched_item *it, enum sched_result result)
 {
     sched_metrics_attempt(s->metrics, it, result, loop_realtime_ns(loop_of(s)));
+}
+
+/* error: NULL if nothing has gone wrong for the pod, even if it has no node. */
+static void set_failure(struct sched *s, const struct sched_item *it, const char *error)
+{
+    char key[KEY_BYTES];
+    if (!error && !s->failing.by_key.count)
+        return;
+    str_shorten_format(key, sizeof key, "%s/%s", it->namespace, it->name);
+    if (error)
+        failing_keys_add(&s->failing, key, "pods", error);
+    else
+        failing_keys_remove(&s->failing, key);
 }
 
 /* ---- what changes ---- */
@@ -89,6 +104,8 @@ static void dequeue(struct sched *s, const char *uid, bool bound)
     const struct sched_item *it = sched_queue_find(&s->queue, uid);
     if (it && bound && it->wait == SCHED_TAKEN)
         count_attempt(s, it, SCHED_RESULT_SCHEDULED);
+    if (it)
+        set_failure(s, it, NULL);
     sched_queue_remove(&s->queue, uid);
 }
 
@@ -244,6 +261,7 @@ static void fail(struct sched *s, struct sched_item *it, const char *message)
 {
     count_attempt(s, it, SCHED_RESULT_ERROR);
     say(s, it, "SchedulerError", message);
+    set_failure(s, it, message);
     sched_queue_failed(&s->queue, it);
 }
 
@@ -268,7 +286,7 @@ static void on_bound(void *ctx, const struct sched_pod *pod, const char *node, c
     wake(s);
 }
 
-static void victim_stays(void *ctx, const char *victim, const char *preemptor)
+static void victim_stays(void *ctx, const char *victim, const char *preemptor, const char *message)
 {
     struct sched *s = ctx;
     struct sched_placed *p = map_get(&s->state.placed, str_of(victim));
@@ -276,7 +294,9 @@ static void victim_stays(void *ctx, const char *victim, const char *preemptor)
     if (p && !p->ending)
         p->preempted = false;
     if (it)
-        sched_queue_again(&s->queue, it);
+        set_failure(s, it, message);
+    if (it && it->wait == SCHED_UNSCHEDULABLE) /* with a back-off, or a denied eviction is repeated at once */
+        sched_queue_failed(&s->queue, it);
     wake(s);
 }
 
@@ -354,6 +374,8 @@ static void refuse(struct sched *s, struct sched_item *it, struct sched_cycle *c
         nominate(s, it, NULL);
         sched_post_filter(c);
     }
+    if (!it->nominated || list_empty(&s->evictions.under_way)) /* else an eviction may yet fail */
+        set_failure(s, it, NULL);
     say(s, it, "Unschedulable", text);
     if (c->advice && c->advice->refused) /* nothing tells when an extender changes its mind */
         sched_queue_failed(&s->queue, it);
@@ -424,6 +446,7 @@ static void run_cycle(struct sched *s, struct sched_item *it, struct sched_advic
     if (rc < 0) {
         log_warn("pod %s/%s: %s", it->namespace, it->name, err_text(rc));
         count_attempt(s, it, SCHED_RESULT_ERROR);
+        set_failure(s, it, err_text(rc));
         sched_queue_failed(&s->queue, it);
     }
 }
@@ -539,6 +562,7 @@ int sched_new(const struct sched_options *o, struct sched **ret_sched, struct er
         .retry_pod = retry_pod, .zones = o->zones};
     evictions_init(&s->evictions, &s->reports, victim_stays, s);
     reports_init(&s->reports, c);
+    failing_keys_init(&s->failing, c->loop, NULL, COMPONENT);
     s->binder = (struct binder){
         .reports = &s->reports, .state = &s->state, .extenders = &s->extenders, .done = on_bound, .ctx = s};
     binder_init(&s->binder);
@@ -576,6 +600,7 @@ void sched_free(struct sched *s)
     reports_done(&s->reports);
     evictions_done(&s->evictions);
     binder_done(&s->binder);
+    failing_keys_done(&s->failing);
     for (size_t i = 0; i < sizeof s->listeners / sizeof s->listeners[0]; i++)
         cache_unlisten(s->listeners[i]);
     loop_task_cancel(&s->task);

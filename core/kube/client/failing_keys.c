@@ -44,7 +44,7 @@ static void report_line(const struct failing_keys *f, unsigned number, const str
                         number == LINE_REST ? " in further namespaces" : "");
     str_shorten_format(message, sizeof message, "the controller %s keeps failing on %s%s%s%s: %s",
                        f->controller, k->resource, k->resource[0] ? " " : "",
-                       k->key + (k->key[0] == '/'), more, k->error);
+                       k->key + (k->key[0] == '/' && !strchr(k->key + 1, '/')), more, k->error);
     report(f, number, message);
 }
 
@@ -69,7 +69,7 @@ static void write_messages(void *ctx)
         struct line *line = line_of(lines, k);
         if (line->count++ == 0)
             line->named = k;
-        if (line->named == k || f->recovered)
+        if (f->queue && (line->named == k || f->recovered))
             queue_add_after(f->queue, k->key, k->last_ms + FAILING_RETRY_MS - loop_now_ms(f->loop));
     }
     f->recovered = false;
@@ -130,8 +130,8 @@ void failing_keys_add(struct failing_keys *f, const char *key, const char *resou
     str_shorten(k->error, sizeof k->error, str_of(error));
     const int64_t left_ms = k->first_ms + FAILING_MS - k->last_ms;
     if (left_ms > 0 || k->attempts < FAILING_ATTEMPTS) {
-        /* Its backoff may be far longer already. */
-        queue_add_after(f->queue, key, left_ms > CONFIRM_MS ? left_ms : CONFIRM_MS);
+        if (f->queue) /* its backoff may be far longer already */
+            queue_add_after(f->queue, key, left_ms > CONFIRM_MS ? left_ms : CONFIRM_MS);
         return;
     }
     if (list_empty(&k->link))

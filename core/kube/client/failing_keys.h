@@ -39,7 +39,8 @@ struct failing_keys {
     struct loop_timer timer;
 };
 
-/* The queue and the name outlive it. */
+/* The queue and the name outlive it. Without a queue (NULL), the caller retries by itself, and
+ * removes a key whose work is no longer wanted. */
 void failing_keys_init(struct failing_keys *f, struct loop *l, struct queue *q,
                        const char *controller);
 /* Clears its messages. Accepts one that is only zeroed. */

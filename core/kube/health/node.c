@@ -191,6 +191,16 @@ static void check_paths(struct health_report *r, const struct json *node)
             "%s: %s", json_path_cstr(node, "metadata.name"), json_path_cstr(c, "message"));
 }
 
+static void check_operations(struct health_report *r, const struct json *node)
+{
+    const struct json *c = condition_find(node, HEALTH_OPERATIONS_FAIL);
+    if (condition_is_true(node, HEALTH_OPERATIONS_FAIL) &&
+        health_node_renews(node, HEALTH_OPERATIONS_FAIL))
+        health_report_add(
+            r, about(node, true, "Reconcile failing", json_path_cstr(c, "lastTransitionTime")),
+            "%s: %s", json_path_cstr(node, "metadata.name"), json_path_cstr(c, "message"));
+}
+
 static void check_software(struct health_report *r, const struct json *node,
                            const struct json *machine)
 {
@@ -320,6 +330,7 @@ static void check_current(struct health_report *r, const struct json *node,
     check_paths(r, node);
     check_hardware(r, node, machine);
     health_volume_encryption_check(r, node);
+    check_operations(r, node);
     check_host(r, node);
     check_shared_resources(r, node, machine);
 }

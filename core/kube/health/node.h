@@ -16,6 +16,9 @@
 #define HEALTH_PODS_DO_NOT_FIT  "AllocatableExceeded"
 #define HEALTH_PODS_FORBIDDEN   "RunningPodsForbidden"
 #define HEALTH_HOST_PATHS_FULL  "HostPathsFull"
+#define HEALTH_OPERATIONS_FAIL                                        \
+    "OperationsFailing" /* a tenant can cause it, so trials ignore it \
+                         */
 
 /* With this reason, HEALTH_CONTAINERS_FAIL lists the features that the host lacks: if it is True,
  * those that stop pods, and otherwise notes. Release 0.3.0 overwrites this condition after a

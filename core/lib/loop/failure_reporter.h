@@ -1,7 +1,7 @@
 /*
  * Where the controllers of a process report work that keeps failing (kube/client/failing_keys.h).
  * It belongs to the loop, so that no controller can be started without it. The API server installs
- * itself here (controlplane/api/problems.h); in other processes, failures are only logged.
+ * itself here (controlplane/api/problems.h), and so does the kubelet (status/failures.h).
  */
 #ifndef LOOP_FAILURE_REPORTER_H
 #define LOOP_FAILURE_REPORTER_H

@@ -38,6 +38,7 @@
 #include "node/kubelet/static_pods.h"
 #include "node/kubelet/status/cloud.h"
 #include "node/kubelet/status/events.h"
+#include "node/kubelet/status/failures.h"
 #include "node/kubelet/status/register.h"
 #include "node/kubelet/volumes/deleted.h"
 #include "node/kubelet/volumes/disks.h"
@@ -425,6 +426,7 @@ int node_new(const struct node_options *o, struct node **ret_node, struct err *e
     n->client = o->client;
     n->runtime = o->runtime;
     n->started_s = node_now_s(n);
+    node_failures_init(n);
     loop_timer_init(&node_private(n)->tick, on_tick, n);
     loop_timer_init(&node_private(n)->look, look_at_machine, n);
     machine_memory_read(&n->memory);
@@ -493,6 +495,7 @@ void node_free(struct node *n)
     if (node_private(n)->removed.next)
         free_pods(n);
     volume_manager_free(n->volumes);
+    node_failures_done(n);
     registration_free(n->registration);
     cloud_free(n->cloud);
     node_images_free(n->images);

@@ -40,6 +40,7 @@ struct node_private {
     struct shutdown shutdown;
     struct runtime_check runtime_check;
     struct host_findings host;
+    struct list failures;   /* status/failures.h */
     struct loop_timer tick; /* retries and orphans */
     struct loop_timer look; /* eviction monitoring */
     unsigned ticks;

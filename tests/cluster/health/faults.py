@@ -1,6 +1,7 @@
 """Ways to break a running cluster. Each time it heals, or health names the cause until that is removed."""
 
 import contextlib
+import json
 import os
 import re
 import signal
@@ -63,19 +64,60 @@ def stopped_shim(h: Observed) -> None:
 
 # ---- controllers ----
 
+def deny(h: Observed, operation: str, resource: str, unless: str = "false") -> None:
+    group = "admissionregistration.k8s.io/v1"
+    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": [operation], "resources": [resource]}
+    pods.apply(h, pods.thing("ValidatingAdmissionPolicy", "deny", group, spec={
+        "matchConstraints": {"resourceRules": [rule]}, "validations": [{"expression": unless, "message": "not here"}]}),
+        pods.thing("ValidatingAdmissionPolicyBinding", "deny", group, spec={"policyName": "deny", "validationActions": ["Deny"]}))
+
+
 def refused_write(h: Observed) -> None:
     """The problem ends with its object, and with its cause."""
-    group = "admissionregistration.k8s.io/v1"
-    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["endpoints"]}
-    pods.apply(h, pods.thing("ValidatingAdmissionPolicy", "deny", group, spec={
-        "matchConstraints": {"resourceRules": [rule]}, "validations": [{"expression": "false", "message": "not here"}]}),
-        pods.thing("ValidatingAdmissionPolicyBinding", "deny", group, spec={"policyName": "deny", "validationActions": ["Deny"]}))
+    deny(h, "CREATE", "endpoints")
     until(lambda: h.api().request("POST", "/api/v1/namespaces/default/endpoints?dryRun=All", '{"metadata":{"name":"x"}}')[0], (422).__eq__)
     pods.apply(h, *(pods.thing("Service", name, spec={"selector": {"app": name}, "ports": [{"port": 80}]}) for name in "ab"))
     h.wait_finding("Problem: member node1: the controller endpoints keeps failing on services default/. and 1 more: POST .*not here")
     h.api().delete("service", "a")
     h.wait_finding("Problem: .* on services default/b: POST")
     h.api().delete("validatingadmissionpolicybinding", "deny")
+    h.wait_healthy()
+
+
+def refused_binding(h: Observed) -> None:
+    deny(h, "CREATE", "pods/binding")
+    pods.apply(h, pods.pod("probe", nodeName="", schedulerName="none"))
+    binding = json.dumps(pods.thing("Binding", "probe", target={"name": "node1"}))
+    until(lambda: h.api().request("POST", "/api/v1/namespaces/default/pods/probe/binding?dryRun=All", binding)[0], (422).__eq__)
+    h.api().delete("pod", "probe")
+    pods.apply(h, pods.pod("waits", nodeName=""))
+    h.wait_finding("Problem: member node1: the controller scheduler keeps failing on pods default/waits: .*not here")
+    h.api().delete("validatingadmissionpolicybinding", "deny")
+    h.wait_healthy()
+
+
+def use_claim(h: Observed) -> None:
+    claim = pods.thing("PersistentVolumeClaim", "data", spec={"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "8Mi"}}})
+    pods.apply(h, claim, pods.pod("user", volume={"persistentVolumeClaim": {"claimName": "data"}}, nodeName=""))
+    pods.wait_ready(h, "user")
+
+
+def refused_removal(h: Observed) -> None:
+    deny(h, "UPDATE", "persistentvolumes", "has(object.metadata.finalizers) && 'machine.keelson.dev/local' in object.metadata.finalizers")
+    use_claim(h)
+    h.api().delete("pod", "user")
+    h.api().delete("pvc", "data")
+    h.wait_finding("Problem: node1: the controller local-volumes keeps failing on persistentvolumes pvc-.*not here")
+    h.api().delete("validatingadmissionpolicybinding", "deny")
+    h.wait_healthy()
+
+
+def failing_restore(h: Observed) -> None:
+    use_claim(h)
+    h.api().delete("pod", "user")
+    pods.apply(h, pods.thing("VolumeRestore", "data", "machine.keelson.dev/v1alpha1", spec={"backupName": "missing"}))
+    h.wait_finding("Problem: the claim default/data is held, because its VolumeRestore has failed: .*missing")
+    h.api().delete("volumerestore", "data")
     h.wait_healthy()
 
 
@@ -274,6 +316,9 @@ FAULTS = [
     Case("a stopped init is named", stopped_init),
     Case("a stopped shim heals", stopped_shim, nodes=1),
     Case("a reconcile that keeps failing is named", refused_write, nodes=1, in_sample=True),
+    Case("a binding that keeps failing is named", refused_binding, nodes=1),
+    Case("a volume's removal that keeps failing is named", refused_removal, nodes=1),
+    Case("a volume's restore that keeps failing is named", failing_restore, nodes=1),
 
     blocked("a default of DROP in INPUT", "node2", UFW, "dns", "cluster DNS.*firewall.*INPUT", in_sample=True),
     blocked("a default of DROP in FORWARD", "node2", "iptables -P FORWARD DROP", "peers", "FORWARD"),

@@ -19,6 +19,7 @@
 #include "node/kubelet/resources/eviction.h"
 #include "node/kubelet/resources/limits.h"
 #include "node/kubelet/runtime_check.h"
+#include "node/kubelet/status/failures.h"
 #include "node/kubelet/status/host_features.h"
 #include "node/kubelet/status/register.h"
 #include "node/kubelet/volumes/volume_space.h"
@@ -210,6 +211,10 @@ struct json *node_status(struct node *n, struct arena *a, const struct json *cur
     if (full || condition_find(current, HEALTH_HOST_PATHS_FULL))
         put_condition(n, a, status, current, HEALTH_HOST_PATHS_FULL, full, full ? "QuotaReached" : "QuotaNotReached",
                       full ? full : "hostPaths have room");
+    const char *failures = node_failures_message(n, a);
+    if (failures || condition_find(current, HEALTH_OPERATIONS_FAIL))
+        put_condition(n, a, status, current, HEALTH_OPERATIONS_FAIL, failures, failures ? "RepeatedFailure" : "NoKnownFailure",
+                      failures ? failures : "no operation keeps failing");
     struct err excess;
     const bool exceeded = admit_check_all(n, &excess) < 0;
     if (exceeded || condition_find(current, HEALTH_PODS_DO_NOT_FIT))

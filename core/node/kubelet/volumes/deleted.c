@@ -52,6 +52,7 @@ static void disk_free(struct deleted_disk *disk)
     LIST_EACH_SAFE (v, next, &disk->volumes, link)
         deleted_volume_free(v);
     free_requests(&disk->requests);
+    failing_keys_remove(&disk->owner->failing, disk->directory);
     list_remove(&disk->link);
     mem_free(disk);
 }
@@ -208,6 +209,8 @@ void deleted_volumes_observe(struct deleted_volumes *d, const char *directory,
         return;
     LIST_EACH (v, &disk->volumes, link)
         count++;
+    if (!disk->calling)
+        disk->has_remains = space->purging_count > 0;
     disk->known |= count == space->deleted_count;
     disk->must_list |= count != space->deleted_count;
     if (space->purging_count && loop_now_ms(d->node->loop) >= disk->cleanup_ms) {
@@ -336,6 +339,7 @@ int deleted_volumes_new(struct node *n, struct cache *volumes, struct deleted_vo
     list_init(&d->unpublished);
     list_init(&d->publishing);
     list_init(&d->replaced_calls);
+    failing_keys_init(&d->failing, n->loop, NULL, "deleted-volumes");
     node_writer_init(&d->writer, &(struct node_writer_options){.client = n->client,
                                                                .node_name = n->o.node_name,
                                                                .subject = "list of deleted volumes",
@@ -364,5 +368,6 @@ void deleted_volumes_free(struct deleted_volumes *d)
     free_requests(&d->unpublished);
     free_requests(&d->publishing);
     replaced_calls_free(d);
+    failing_keys_done(&d->failing);
     mem_free(d);
 }

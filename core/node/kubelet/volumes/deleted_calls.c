@@ -208,6 +208,7 @@ static void called(void *ctx, const struct runtime_result *r, const struct runti
         disk->volume->superseded = true;
     } else if (rc < 0 && !request) {
         log_warn("the deleted volumes in %s: %s", disk->directory, err.text);
+        failing_keys_add(&d->failing, disk->directory, "", err.text);
         disk->retry_ms = now_ms(disk) + RETRY_MS;
         disk->must_list = true;
     }
@@ -294,4 +295,11 @@ void deleted_disk_proceed(struct deleted_disk *disk)
                 call_for(disk, v, by_priority[i]);
                 return;
             }
+    if (disk->has_remains) /* a listing only logs that it cannot remove them */
+        failing_keys_add(
+            &disk->owner->failing, disk->directory, "",
+            "cannot remove the rest of a purged volume (NAME" DELETED_VOLUME_PURGING_SUFFIX
+            "); the node's log has the cause, and it tries again every hour");
+    else
+        failing_keys_remove(&disk->owner->failing, disk->directory);
 }

@@ -2,6 +2,7 @@
 #ifndef NODE_VOLUMES_DELETED_INT_H
 #define NODE_VOLUMES_DELETED_INT_H
 
+#include "kube/client/failing_keys.h"
 #include "kube/client/node_writer.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/volumes/deleted.h"
@@ -42,6 +43,7 @@ struct deleted_disk {
     struct list volumes, requests;
     bool known; /* `volumes` is complete */
     bool must_list;
+    bool has_remains;   /* of a purge that has not finished */
     int64_t retry_ms;   /* after a failure, only requests are served until then */
     int64_t cleanup_ms; /* when interrupted purges may be tried again */
     /* The call in progress: */
@@ -60,6 +62,7 @@ struct deleted_volumes {
     struct list unpublished, publishing; /* requests that wait for the annotation */
     struct list replaced_calls;
     struct node_writer writer;
+    struct failing_keys failing; /* by deleted_disk.directory */
 };
 
 /* ---- deleted.c ---- */

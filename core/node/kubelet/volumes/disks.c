@@ -1,6 +1,7 @@
 /* See disks.h. One job a volume: remove or rename the directory, then let the object go. What fails comes again. */
 #include "node/kubelet/volumes/disks.h"
 
+#include "kube/client/failing_keys.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
@@ -20,6 +21,7 @@ struct disks {
     struct cache_listener *listener;
     struct list jobs;
     struct loop_timer again;
+    struct failing_keys failing; /* by the volume's name */
 };
 
 struct job {
@@ -59,9 +61,30 @@ static void look_again(struct disks *d)
         loop_timer_set(d->node->loop, &d->again, AGAIN_MS);
 }
 
-static void job_failed(struct job *j, const char *message)
+static bool has_finalizer(const struct json *volume)
+{
+    for (const struct json *f = json_first(json_path(volume, "metadata.finalizers")); f; f = f->next)
+        if (str_is(json_str(f), STORAGE_LOCAL))
+            return true;
+    return false;
+}
+
+/* False once someone else has done what a job may be for. */
+static bool may_need_job(const struct object *o)
+{
+    struct arena a CLEANUP_ARENA = {0};
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const struct json *volume = o ? object_json(o, &a) : NULL;
+    return volume && ((o->deleting && has_finalizer(volume)) || !storage_annotation(volume, STORAGE_LOCAL_MADE).n ||
+                      storage_annotation(volume, STORAGE_CLONE_OF).n);
+}
+
+/* is_outage: of the API, which health reports as such. */
+static void job_failed(struct job *j, const char *message, bool is_outage)
 {
     log_warn("volume %s: %s", j->name, message);
+    if (!is_outage && may_need_job(cache_get(j->disks->volumes, "", j->name)))
+        failing_keys_add(&j->disks->failing, j->name, "persistentvolumes", message);
     look_again(j->disks);
     if (!j->marking)
         job_free(j);
@@ -80,8 +103,10 @@ static void told(void *ctx, const struct client_reply *r)
     }
     if (o)
         look_again(j->disks); /* or sooner, when the change arrives */
+    if (r->rc == 0)
+        failing_keys_remove(&j->disks->failing, j->name);
     if (r->rc < 0 && r->rc != -E_NOT_FOUND && r->rc != -E_CONFLICT)
-        job_failed(j, r->message);
+        job_failed(j, r->message, r->status == 0 || r->status > 500);
     else
         job_free(j);
 }
@@ -98,7 +123,7 @@ static void tell(struct job *j, const char *type, struct arena *a, struct json *
                                .path = client_path(a, NULL, "v1", NULL, "persistentvolumes", j->name, NULL)};
     if (a->failed || text.failed ||
         client_do(j->disks->node->client, &q, told, j, &j->call) < 0)
-        job_failed(j, "cannot send a request to the API server");
+        job_failed(j, "cannot send a request to the API server", false);
 }
 
 /* The directory is gone: the object may go. One that a restore has brought back keeps its finalizer. */
@@ -122,7 +147,7 @@ static void removed(void *ctx, const struct runtime_result *r)
 {
     struct job *j = ctx;
     if (r->rc < 0)
-        job_failed(j, r->message);
+        job_failed(j, r->message, false);
     else
         let_go(j);
 }
@@ -132,14 +157,6 @@ bool disks_is_removing(const struct disks *d, const char *name)
     struct job *j;
     LIST_EACH (j, &d->jobs, link)
         if (j->removing && cstr_eq(j->name, name))
-            return true;
-    return false;
-}
-
-static bool has_finalizer(const struct json *volume)
-{
-    for (const struct json *f = json_first(json_path(volume, "metadata.finalizers")); f; f = f->next)
-        if (str_is(json_str(f), STORAGE_LOCAL))
             return true;
     return false;
 }
@@ -201,6 +218,9 @@ static void resize(struct disks *d, struct object *old, struct object *new)
 
 static void changed(void *ctx, struct object *old, struct object *new)
 {
+    struct disks *d = ctx;
+    if (old && d->failing.by_key.count && !may_need_job(new))
+        failing_keys_remove(&d->failing, old->name);
     if (new && old && !new->deleting)
         resize(ctx, old, new);
     if (new)
@@ -263,6 +283,7 @@ int disks_new(struct node *n, struct disks **ret_disks)
     d->node = n;
     list_init(&d->jobs);
     loop_timer_init(&d->again, on_again, d);
+    failing_keys_init(&d->failing, n->loop, NULL, "local-volumes");
     STR_MUST_FORMAT(selector, sizeof selector, STORAGE_LOCAL_NODE "=%s", n->o.node_name);
     int rc = cache_new(n->client, "/api/v1/persistentvolumes", NULL, selector, &d->volumes);
     if (rc == 0)
@@ -285,6 +306,7 @@ void disks_free(struct disks *d)
             client_cancel(d->node->client, j->call);
         job_free(j);
     }
+    failing_keys_done(&d->failing);
     cache_unlisten(d->listener);
     cache_free(d->volumes);
     loop_timer_cancel(d->node->loop, &d->again);

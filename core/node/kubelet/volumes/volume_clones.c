@@ -2,6 +2,7 @@
  * Fills the volumes of this node that have the annotation STORAGE_CLONE_OF, and then removes it.
  * Until that is seen, the work is repeated with a back-off: a clone that exists is left as it is.
  */
+#include "kube/client/failing_keys.h"
 #include "kube/volume/storage.h"
 #include "kube/volume/volume_copy.h"
 #include "lib/base/backoff.h"
@@ -22,11 +23,13 @@ enum { RETRY_AFTER_PURGE_MS = 1000 };
 struct volume_clones {
     struct node *node;
     struct cache_listener *listener;
-    struct map jobs; /* the volume's name -> struct job */
+    struct map jobs;             /* the volume's name -> struct job */
+    struct failing_keys failing; /* by the volume's name */
 };
 
 struct job {
     struct node *node;
+    struct failing_keys *failing;
     struct object *volume;
     struct volume_copy *copy;
     struct loop_timer timer;
@@ -61,6 +64,7 @@ static bool purge_for(struct job *j, struct arena *a)
 static void ready(void *ctx)
 {
     struct job *j = ctx;
+    failing_keys_remove(j->failing, j->volume->name);
     disks_cloned(j->node->disks, j->volume->name);
     try_later(j);
 }
@@ -81,6 +85,10 @@ static void failed(void *ctx, int rc, const char *message)
     log_warn("clone %s: %s", j->volume->name, message);
     if (claim.name[0])
         events_warn(j->node, "PersistentVolumeClaim", &claim, "ProvisioningFailed", message);
+    const char *text =
+        arena_printf(&a, "the clone for the claim %s/%s: %s", claim.namespace, claim.name, message);
+    if (rc != -E_UNAVAILABLE) /* which only waits for other work */
+        failing_keys_add(j->failing, j->volume->name, "persistentvolumes", text ? text : message);
     try_later(j);
 }
 
@@ -109,6 +117,7 @@ static void job_free(void *job)
     struct job *j = job;
     if (!j)
         return;
+    failing_keys_remove(j->failing, j->volume->name);
     volume_copy_release(j->copy);
     loop_timer_cancel(j->node->loop, &j->timer);
     object_unref(j->volume);
@@ -123,7 +132,7 @@ static void job_add(struct volume_clones *all, struct object *volume)
         mem_free(j);
         return;
     }
-    *j = (struct job){.node = all->node, .volume = object_ref(volume)};
+    *j = (struct job){.node = all->node, .failing = &all->failing, .volume = object_ref(volume)};
     loop_timer_init(&j->timer, start, j);
     start(j);
 }
@@ -174,6 +183,7 @@ int volume_clones_new(struct node *n, struct volume_clones **ret_clones)
     if (!all)
         return -E_NOMEM;
     all->node = n;
+    failing_keys_init(&all->failing, n->loop, NULL, "volume-clones");
     int rc = cache_index_add(disks_volumes(n->disks), BY_SOURCE, index_source);
     if (rc < 0 ||
         (rc = cache_listen(disks_volumes(n->disks), &handlers, all, &all->listener)) < 0) {
@@ -190,5 +200,6 @@ void volume_clones_free(struct volume_clones *all)
         return;
     cache_unlisten(all->listener);
     map_done(&all->jobs, job_free);
+    failing_keys_done(&all->failing);
     mem_free(all);
 }

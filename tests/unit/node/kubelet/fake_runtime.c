@@ -2,12 +2,14 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/mman.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "fake_world.h"
 #include "lib/port/disk_space.h"
 #include "lib/port/policy.h"
+#include "lib/port/volume_copy_call.h"
 
 struct answer {
     struct list link;
@@ -388,15 +390,16 @@ static void volume_room(void *self, const char *path, runtime_room_fn *done, voi
 
 static void volume_copy(void *self, const struct volume_copy_call *call, runtime_done_fn *done, void *ctx)
 {
-    (void)self, (void)call;
-    done(ctx, &(struct runtime_result){0, ""});
+    const char *error = call->action == VOLUME_COPY_PREPARE ? of(self)->volume_error : NULL;
+    done(ctx, &(struct runtime_result){error ? -E_IO : 0, error ? error : ""});
 }
 
 static void disk_space(void *self, const struct disk_space_request *request, runtime_disk_space_fn *done, void *ctx)
 {
     const int64_t held = of(self)->volume_bytes;
     const struct disk_space space = {.available_bytes = fake_machine.disk_available_bytes, .granted_bytes = held,
-                                     .filled_bytes = held, .volumes = {held}, .host = {-1, -1}};
+                                     .filled_bytes = held, .volumes = {held}, .host = {-1, -1},
+                                     .deleted_count = of(self)->deleted_count, .purging_count = of(self)->purging_count};
     (void)request;
     done(ctx, &(struct runtime_result){0, ""}, &space);
 }
@@ -404,7 +407,19 @@ static void disk_space(void *self, const struct disk_space_request *request, run
 static void volume_remove(void *self, const char *name, runtime_done_fn *done, void *ctx)
 {
     note(of(self), "volume_remove %s.", name);
-    done_later(of(self), done, ctx, NULL);
+    done_later(of(self), done, ctx, of(self)->volume_error);
+}
+
+/* Its listing is empty. */
+static void deleted_volume(void *self, enum deleted_volume_action action, const char *path, struct str record,
+                           runtime_streams_fn *done, void *ctx)
+{
+    const char *error = of(self)->volume_error;
+    (void)action, (void)path, (void)record;
+    if (error)
+        done(ctx, &(struct runtime_result){-E_IO, error}, NULL);
+    else
+        done(ctx, &(struct runtime_result){0, ""}, &(struct runtime_streams){.out = memfd_create("listing", MFD_CLOEXEC)});
 }
 
 static void host_path(void *self, const char *path, const char *type, runtime_done_fn *done, void *ctx)
@@ -527,7 +542,7 @@ void fake_runtime_init(struct fake_runtime *rt, struct loop *loop)
         container_kill, container_remove, container_update, exec, exec, resize, session_close, dial,
         log_open, log_rotate, termination_open, volume_set, log_open, volume_room, volume_remove, host_path, image_pull, image_get,
         image_list, image_remove, image_load, NULL, NULL, usage, counters, rules_apply, network_setup, routes_apply, policy_apply, NULL,
-        NULL, volume_copy, disk_space, NULL, NULL, NULL};
+        NULL, volume_copy, disk_space, deleted_volume, NULL, NULL};
     *rt = (struct fake_runtime){.loop = loop, .runtime = {&ops, rt}};
     rt->image_config = "{\"config\":{\"Entrypoint\":[\"/bin/app\"],\"Cmd\":[\"serve\"],\"Env\":[\"PATH=/bin\",\"COLOR=red\"],"
                        "\"WorkingDir\":\"/srv\",\"User\":\"app\"}}";

@@ -78,6 +78,8 @@ struct fake_runtime {
     char pull_record[256];
     const char *pull_error, *start_error, *create_error, *pod_error, *routes_error, *policy_rejection, *policy_error;
     const char *update_error;
+    const char *volume_error; /* of removals, copies and actions on deleted volumes */
+    int64_t deleted_count, purging_count; /* as disk_space reports them */
     const struct fake_usage *usages;
     int64_t volume_bytes; /* that all local volumes hold */
     const char *const *pulled; /* images of 4 GiB whose names are their ids; NULL ends them */
