@@ -293,7 +293,7 @@ static int check(struct process *p, struct err *err)
         return err_set(err, E_TIMEOUT, "restic makes no progress");
     if (p->is_dismissed)
         return err_set(err, E_CORRUPT, "restic %s has found damage", p->command->argv[1]);
-    return restic_lane_check_stop(err);
+    return restic_watchdog_beat(p->command->call->watchdog, err);
 }
 
 static int watch(struct process *p, struct err *err)
@@ -379,7 +379,7 @@ static int run_once(struct restic_command *r, struct err *err)
     r->complaint[0] = 0;
     buf_init(&p.errors, MAX_ERROR_BYTES);
     restic_progress_init(&p.progress, r->stuck_s, clock_ms(CLOCK_MONOTONIC));
-    int rc = restic_lane_check_stop(err);
+    int rc = restic_watchdog_beat(r->call->watchdog, err);
     if (rc < 0 || (rc = start(&p, err)) < 0)
         return rc;
     rc = watch(&p, err);

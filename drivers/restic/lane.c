@@ -13,19 +13,21 @@
 #include "lib/port/fd.h"
 #include "lib/port/file.h"
 
-#define TOP_DIR   "restic"
-#define LOCK_FILE "lock"
+#define TOP_DIR     "restic"
+#define LOCK_FILE   "lock"
+#define CANNOT_LOCK "cannot lock " TOP_DIR "/" LOCK_FILE " in the data directory"
 
 enum {
     MAX_CACHE_BYTES = 1024 * 1024 * 1024,
     STOP_SIGNAL = SIGUSR1,
-    STOP_POLL_MS = 50,
+    POLL_MS = 50,
+    OCCUPY_LIMIT_MS = 5 * 1000,
     STOP_GRACE_MS = 15 * 1000, /* then the step is killed */
     STOP_LIMIT_MS = 60 * 1000,
 };
 
 /* Bytes of the lock file. The first two have one for each lane. */
-enum { STEP_BYTE = 0, SANDBOX_BYTE = 2, RESTORE_BYTE = 4 };
+enum { STEP_BYTE = 0, PROCESSES_BYTE = 2, RESTORE_BYTE = 4 };
 
 static const char *const names[] = {[RESTIC_LANE_READ] = "read", [RESTIC_LANE_WRITE] = "write"};
 
@@ -41,7 +43,7 @@ static int lock(int fd, off_t byte, struct err *err)
         return 0;
     if (errno == EAGAIN || errno == EACCES)
         return err_set(err, E_BUSY, "an earlier run of restic has not ended yet");
-    return err_set_errno(err, "cannot lock " TOP_DIR "/" LOCK_FILE " in the data directory");
+    return err_set_errno(err, CANNOT_LOCK);
 }
 
 /* 0: none. */
@@ -110,46 +112,40 @@ static int open_holder(int lock_fd, off_t byte)
     return -1;
 }
 
-static bool has_ended(int pidfd, int timeout_ms)
+/* Children share a lock of the open file description. */
+int restic_lane_occupy(const struct restic_lane *l, struct err *err)
 {
-    return pidfd < 0 || fd_wait_readable(pidfd, timeout_ms) == 0;
+    struct flock lock = range(PROCESSES_BYTE + l->id);
+    for (int waited_ms = 0; fcntl(l->lock_fd, F_OFD_SETLK, &lock) < 0; waited_ms += POLL_MS) {
+        if (errno != EAGAIN)
+            return err_set_errno(err, CANNOT_LOCK);
+        if (waited_ms >= OCCUPY_LIMIT_MS)
+            return err_set(err, E_TIMEOUT,
+                           "an earlier run of restic is stuck in the kernel: bring back the file "
+                           "system of its target, or unmount that with --force");
+        (void)!fd_wait_readable(-1, POLL_MS);
+    }
+    return 0;
 }
 
-/* The first process of a PID namespace ends after all others in it. */
 int restic_lane_stop(const struct restic_lane *l, struct err *err)
 {
     CLEANUP_FD const int step = open_holder(l->lock_fd, STEP_BYTE + l->id);
-    CLEANUP_FD int sandbox = -1;
-    for (int waited_ms = 0; waited_ms < STOP_LIMIT_MS; waited_ms += STOP_POLL_MS) {
-        const int signal = waited_ms < STOP_GRACE_MS ? STOP_SIGNAL : SIGKILL;
-        if (sandbox < 0) {
-            sandbox = open_holder(l->lock_fd, SANDBOX_BYTE + l->id);
-            if (has_ended(step, 0)) { /* so that may be the next step's */
-                path_close(&sandbox);
-                sandbox = -1;
-            }
-        }
-        if (has_ended(step, 0) && has_ended(sandbox, 0))
-            return 0;
-        (void)!process_signal(step, signal);
-        if (sandbox >= 0)
-            (void)!process_signal(sandbox, signal);
-        (void)has_ended(has_ended(step, 0) ? sandbox : step, STOP_POLL_MS);
-    }
+    if (step < 0)
+        return 0;
+    (void)!process_signal(step, STOP_SIGNAL);
+    if (fd_wait_readable(step, STOP_GRACE_MS) == 0)
+        return 0;
+    (void)!process_signal(step, SIGKILL);
+    if (fd_wait_readable(step, STOP_LIMIT_MS - STOP_GRACE_MS) == 0)
+        return 0;
     return err_set(err, E_TIMEOUT, "restic is stuck in the kernel: check its disks");
 }
 
-int restic_lane_join(int lock_fd, enum restic_lane_id id, struct err *err)
-{
-    return lock(lock_fd, SANDBOX_BYTE + id, err);
-}
-
-int restic_lane_check_stop(struct err *err)
+bool restic_lane_is_stopped(void)
 {
     sigset_t pending;
-    if (sigpending(&pending) == 0 && sigismember(&pending, STOP_SIGNAL))
-        return err_set(err, E_CLOSED, "restic was stopped");
-    return 0;
+    return sigpending(&pending) == 0 && sigismember(&pending, STOP_SIGNAL);
 }
 
 int restic_lane_announce_restore(const struct restic_lane *l, struct err *err)
@@ -157,7 +153,9 @@ int restic_lane_announce_restore(const struct restic_lane *l, struct err *err)
     return lock(l->lock_fd, RESTORE_BYTE, err);
 }
 
-bool restic_lane_sees_restore(const struct restic_lane *l)
+/* In the sandbox, the holder has no process ID. */
+bool restic_lane_sees_restore(int lock_fd)
 {
-    return holder(l->lock_fd, RESTORE_BYTE) != 0;
+    struct flock l = range(RESTORE_BYTE);
+    return fcntl(lock_fd, F_GETLK, &l) == 0 && l.l_type != F_UNLCK;
 }

@@ -33,15 +33,16 @@ int restic_lane_enter(struct restic_lane *l, bool use_cache, struct err *err) MU
 /* A cache that is too large, or on a disk that is nearly full, is not kept either. */
 void restic_lane_close(struct restic_lane *l, bool keep_cache);
 
-/* Returns once the lane's step and all its processes have ended. -E_TIMEOUT. */
-int restic_lane_stop(const struct restic_lane *l, struct err *err) MUST_CHECK;
-/* Lets restic_lane_stop find the sandbox's first process, which calls this. */
-int restic_lane_join(int lock_fd, enum restic_lane_id id, struct err *err) MUST_CHECK;
-/* For the step and that process: -E_CLOSED once it is to stop. */
-int restic_lane_check_stop(struct err *err) MUST_CHECK;
+/* For a step that has entered. Its processes keep the lane until the last has ended. -E_TIMEOUT:
+ * one of an earlier step was killed, but does not end. */
+int restic_lane_occupy(const struct restic_lane *l, struct err *err) MUST_CHECK;
 
-/* A restore holds no lock in the repository. It lasts until the lane is closed. */
+/* Returns once the lane's step has ended. -E_TIMEOUT. */
+int restic_lane_stop(const struct restic_lane *l, struct err *err) MUST_CHECK;
+bool restic_lane_is_stopped(void); /* for the process that has entered */
+
+/* A restore holds no lock in the repository. It lasts until the calling process ends. */
 int restic_lane_announce_restore(const struct restic_lane *l, struct err *err) MUST_CHECK;
-bool restic_lane_sees_restore(const struct restic_lane *l);
+bool restic_lane_sees_restore(int lock_fd);
 
 #endif

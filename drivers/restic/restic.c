@@ -16,7 +16,7 @@
 #include "lib/port/fd.h"
 #include "lib/port/file.h"
 
-enum { OPEN_STUCK_S = 60, SPARSE_VERSION = 15 };
+enum { OPEN_STUCK_S = 60, MAX_LISTINGS = 3, SPARSE_VERSION = 15 };
 
 static const char *text(const struct restic_call *c, const char *path)
 {
@@ -61,14 +61,20 @@ static bool note_skipped(void *ctx, struct str line)
     return true;
 }
 
+static bool misses_object(const struct restic_command *r)
+{
+    return restic_command_says(r, "The specified key does not exist") ||
+           restic_command_says(r, "no such file or directory");
+}
+
 /* restic skips a snapshot that it cannot read. Without it, another could be taken for the point,
- * so only one that is lost for good is left out. option and value: a filter, or empty.
- * -E_NOT_FOUND: there is no repository. */
-static int list_snapshots(const struct restic_call *c, const char *option, const char *value,
+ * so only one that is lost for good is left out. One that a commit or retention has just removed is
+ * not in the next list. -E_NOT_FOUND: there is no repository. */
+int restic_list_snapshots(const struct restic_call *c, const char *option, const char *value,
                           struct restic_result *result, struct json **ret_snapshots,
                           struct err *err)
 {
-    struct listing listing = {0};
+    struct listing listing;
     struct restic_command r;
     restic_command_init(&r, c, "snapshots");
     r.on_line = note_skipped;
@@ -77,7 +83,11 @@ static int list_snapshots(const struct restic_call *c, const char *option, const
     restic_command_add(&r, "--no-lock", "");
     if (option[0])
         restic_command_add(&r, option, value);
-    const int rc = restic_command_must_run(&r, err);
+    int rc, listings = 0;
+    do {
+        listing = (struct listing){0};
+        rc = restic_command_must_run(&r, err);
+    } while (rc == 0 && listing.has_unread && misses_object(&r) && ++listings < MAX_LISTINGS);
     if (rc < 0 && restic_command_says(&r, "Is there a repository") &&
         (restic_command_says(&r, "The specified key does not exist") ||
          restic_command_says(&r, "config: no such file or directory")))
@@ -99,9 +109,9 @@ int restic_list(const struct restic_call *c, struct restic_result *result, struc
     CLEANUP_BUF struct buf out;
     struct json *snapshots = NULL;
     buf_init(&out, RESTIC_POINTS_MAX_BYTES);
-    int rc = list_snapshots(c, "", "", result, &snapshots, err);
+    int rc = restic_list_snapshots(c, "", "", result, &snapshots, err);
     if (rc == -E_LIMIT &&
-        (rc = list_snapshots(c, "--path=", c->path, result, &snapshots, err)) == 0)
+        (rc = restic_list_snapshots(c, "--path=", c->path, result, &snapshots, err)) == 0)
         add_warning(result, "the repository has too many snapshots to compare those of a pod's "
                             "volumes: lower `keep`");
     if (rc < 0 && rc != -E_NOT_FOUND)
@@ -148,28 +158,47 @@ static struct json *without(struct arena *a, struct json *snapshots, const struc
     return rest;
 }
 
-/* What is not pruned now is pruned after the next snapshot has expired. */
-int restic_expire(const struct restic_call *c, struct restic_result *result, struct err *err)
+/* Leaves out those that restores have chosen. NULL: out of memory. */
+static struct json *expired(const struct restic_call *c, const struct json *snapshots)
+{
+    const struct json *all =
+        restic_snapshots_expired(c->arena, snapshots, str_of(text(c, "cluster")),
+                                 str_of(text(c, "backup")), json_path_i64(c->job, "keep", 0));
+    struct json *ids = json_new(c->arena, JSON_ARRAY);
+    for (const struct json *id = json_first(all); id; id = id->next)
+        if (!json_get_str(json_get(c->job, "restoring"), json_str(id)))
+            json_append(c->arena, ids, json_clone(c->arena, id));
+    return c->arena->failed ? NULL : ids;
+}
+
+/* It would make a restore on this node begin again, so that is left to the next run. */
+static int prune(const struct restic_call *c, bool repacks, struct err *err)
 {
     struct restic_command r;
+    if (restic_lane_sees_restore(RESTIC_SANDBOX_LOCK_FD))
+        return 0;
+    restic_command_init(&r, c, "prune");
+    if (!repacks)
+        restic_command_add(&r, "--max-repack-size=0", "");
+    return restic_command_must_run(&r, err);
+}
+
+/* It prunes each time: an earlier prune may have been skipped or have failed, and a backup that was
+ * interrupted leaves data without a snapshot. */
+int restic_expire(const struct restic_call *c, struct restic_result *result, struct err *err)
+{
     struct json *snapshots = NULL;
-    bool has_forgotten = false;
-    int rc =
-        list_snapshots(c, "--tag=" RESTIC_TAG_CLUSTER, text(c, "cluster"), result, &snapshots, err);
+    int rc = restic_list_snapshots(c, "--tag=" RESTIC_TAG_CLUSTER, text(c, "cluster"), result,
+                                   &snapshots, err);
     while (rc == 0) {
-        const struct json *ids =
-            restic_snapshots_expired(c->arena, snapshots, str_of(text(c, "cluster")),
-                                     str_of(text(c, "backup")), json_path_i64(c->job, "keep", 0));
+        const struct json *ids = expired(c, snapshots);
         if (!ids || !(snapshots = without(c->arena, snapshots, ids)))
             return err_set(err, E_NOMEM, "out of memory");
         if (!json_count(ids))
             break;
         rc = forget(c, ids, err);
-        has_forgotten = true;
     }
-    if (rc < 0 || !has_forgotten || c->restore_is_running)
-        return rc;
-    return restic_command_must_run(restic_command_init(&r, c, "prune"), err);
+    return rc < 0 ? rc : prune(c, true, err);
 }
 
 /* ---- backups ---- */
@@ -185,11 +214,12 @@ static void remove_temporary_files_in(int parent_fd, const char *name)
 }
 
 /* A killed run leaves half a pack in a directory's repository, which `prune` ignores. */
-static void remove_partial_packs(void)
+static void remove_partial_packs(const struct restic_call *c)
 {
     CLEANUP_FD const int fd = open(RESTIC_SANDBOX_REPOSITORY, O_RDONLY | O_CLOEXEC);
     DIR *data = fd < 0 ? NULL : path_open_dir(fd, "data");
-    for (const char *entry; data && (entry = path_next_name(data));)
+    for (const char *entry;
+         data && restic_watchdog_beat(c->watchdog, NULL) == 0 && (entry = path_next_name(data));)
         remove_temporary_files_in(dirfd(data), entry);
     if (data)
         closedir(data);
@@ -203,7 +233,7 @@ int restic_open(const struct restic_call *c, struct restic_result *result, struc
     int rc = restic_command_version(c, &version, err);
     if (rc < 0)
         return rc;
-    remove_partial_packs();
+    remove_partial_packs(c);
     restic_command_init(&r, c, "unlock")->stuck_s = OPEN_STUCK_S;
     rc = restic_command_run(&r, err);
     if (rc <= 0 || !restic_command_says(&r, "Is there a repository"))
@@ -228,10 +258,9 @@ static int fail_on_full_target(const struct restic_call *c, struct restic_result
 {
     struct err why = {0};
     struct restic_command r;
-    remove_partial_packs();
+    remove_partial_packs(c);
     int rc = restic_command_must_run(restic_command_init(&r, c, "unlock"), &why);
-    restic_command_add(restic_command_init(&r, c, "prune"), "--max-repack-size=0", "");
-    if (rc == 0 && (rc = restic_command_must_run(&r, &why)) == 0)
+    if (rc == 0 && (rc = prune(c, false, &why)) == 0)
         rc = restic_expire(c, result, &why);
     return err_set(err, E_NO_SPACE,
                    "no space left on device: lower `keep`, or free space on the target%s%s",
@@ -309,12 +338,28 @@ static void add_part(struct restic_command *r, const char *part)
     restic_command_add(r, "--include=", RESTIC_SUPPLEMENT_PATH);
 }
 
-static bool is_incomplete(const struct restic_call *c, const struct json *snapshots, struct str id)
+static int list_indexes(const struct restic_call *c, struct str *ret_ids, struct err *err)
 {
-    const struct json *point = json_first(restic_points(c->arena, snapshots, str_of(c->path)));
-    while (point && !str_eq(json_path_str(point, "snapshot"), id))
-        point = point->next;
-    return json_path_bool(point, "incomplete", false);
+    struct restic_command r;
+    restic_command_add(restic_command_init(&r, c, "list"), "--no-lock", "");
+    restic_command_add(&r, "index", "");
+    const int rc = restic_command_must_run(&r, err);
+    if (rc == 0)
+        *ret_ids = r.output;
+    return rc;
+}
+
+/* restic removes the index files that name a pack before it removes the pack. */
+static bool was_pruned(const struct restic_call *c, struct str indexes_before)
+{
+    struct str indexes, id;
+    struct err err = {0};
+    if (list_indexes(c, &indexes, &err) < 0)
+        return false;
+    while (str_split(&indexes_before, '\n', &id))
+        if (id.n && str_find(indexes, id) < 0)
+            return true;
+    return false;
 }
 
 static int finish_restore(const struct restic_call *c, const struct restic_intercept *i,
@@ -341,9 +386,10 @@ int restic_restore(const struct restic_call *c, struct restic_result *result, st
 {
     struct json *snapshots = NULL;
     struct restic_command r;
+    struct str indexes;
     int64_t version = 0;
     int rc = restic_command_version(c, &version, err);
-    if (rc < 0 || (rc = list_snapshots(c, "--path=", c->path, result, &snapshots, err)) < 0)
+    if (rc < 0 || (rc = restic_list_snapshots(c, "--path=", c->path, result, &snapshots, err)) < 0)
         return rc;
     result->warning[0] = 0; /* other snapshots do not matter */
     const struct json *snapshot =
@@ -353,9 +399,8 @@ int restic_restore(const struct restic_call *c, struct restic_result *result, st
                        "the snapshot %.8s of that claim is no longer in the repository %s: delete "
                        "the VolumeRestore, and choose another backup",
                        text(c, "snapshot"), text(c, "secrets.directory"));
-    if (is_incomplete(c, snapshots, json_path_str(snapshot, "id")))
-        add_warning(result, "some files were unreadable during that backup, and are missing: an "
-                            "earlier backup may have them");
+    if ((rc = list_indexes(c, &indexes, err)) < 0)
+        return rc;
     struct restic_intercept intercept = {
         .prefix = arena_printf(c->arena, RESTIC_TARGET "%s", c->path),
         .has_supplement =
@@ -372,5 +417,6 @@ int restic_restore(const struct restic_call *c, struct restic_result *result, st
     rc = restic_command_must_run(&r, err);
     if (rc == -E_NO_SPACE)
         return err_wrap(err, rc, "the files must fit beside the volume, so free space on its disk");
+    result->was_pruned = rc < 0 && was_pruned(c, indexes);
     return rc < 0 ? rc : finish_restore(c, &intercept, result, err);
 }

@@ -6,6 +6,7 @@
 #define DRIVERS_RESTIC_RESTIC_H
 
 #include "drivers/restic/lane.h"
+#include "drivers/restic/watchdog.h"
 #include "lib/codec/json.h"
 
 #define RESTIC_CA_FILE RESTIC_LANE_TEMPORARY "/ca.pem" /* in the sandbox's work directory */
@@ -15,12 +16,12 @@ enum { RESTIC_POINTS_MAX_BYTES = 4 * 1000 * 1000 };
 
 struct restic_call {
     struct arena *arena;
+    struct restic_watchdog *watchdog;
     const char *program;
     const struct json *job;      /* the arguments of machine/init/operations/restic.h */
     const struct json *outbound; /* that section of keelson.yaml, or NULL */
     const char *path;            /* of the volume, in snapshots */
     int64_t keep_bytes;          /* must stay free of the disk that it writes to */
-    bool restore_is_running;     /* so no data may be moved or deleted */
     int unrepaired;              /* as the last verification of the repository has returned it */
 };
 
@@ -28,6 +29,7 @@ struct restic_result { /* texts need not be terminated */
     char snapshot[64], warning[768];
     int64_t size_bytes, added_bytes;
     int damaged;
+    int was_pruned; /* a restore has failed, and data was moved or deleted meanwhile */
     int unrepaired; /* 0, or which 256th of the data has a corrupt pack that is still in use */
 };
 
@@ -43,8 +45,14 @@ restic_step_fn restic_commit;
 restic_step_fn restic_expire;
 restic_step_fn restic_verify;
 
-/* These change nothing in the repository. They write the claim's points as JSON, or the snapshot's
- * supplement, to the exchange file. */
+/* Sets ret_snapshots to restic's list, for verify.c. option and value: a filter, or empty. */
+int restic_list_snapshots(const struct restic_call *c, const char *option, const char *value,
+                          struct restic_result *result, struct json **ret_snapshots,
+                          struct err *err) MUST_CHECK;
+
+/* These change nothing in the repository, and take no lock, so that neither a stuck backup nor a
+ * full target holds them up. They write the claim's points as JSON, or the snapshot's supplement,
+ * to the exchange file. */
 restic_step_fn restic_list;
 restic_step_fn restic_restore;
 

@@ -7,7 +7,6 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#include "drivers/restic/lane.h"
 #include "drivers/volume/file_copy.h"
 #include "drivers/volume/part.h"
 #include "kernel-glue/abi/path_walk.h"
@@ -39,6 +38,7 @@ bool restic_supplement_has_xattr(const char *name)
 
 struct writer {
     struct buf records;
+    struct restic_watchdog *watchdog;
     struct err *warning, *err;
     char top[PATH_MAX];
     char names[XATTR_BYTES], value[XATTR_BYTES];
@@ -71,7 +71,7 @@ static int add_entry(void *ctx, int dir_fd, const char *file)
     char directory[PATH_FD_TEXT], path[PATH_FD_TEXT + NAME_MAX + 1];
     struct stat st;
     ssize_t n;
-    if (restic_lane_check_stop(w->err) < 0)
+    if (restic_watchdog_beat(w->watchdog, w->err) < 0)
         return -E_CLOSED;
     if (fstatat(dir_fd, file, &st, AT_SYMLINK_NOFOLLOW) < 0 ||
         !str_format(path, sizeof path, "%s/%s", path_of_fd(dir_fd, directory), file) ||
@@ -93,13 +93,15 @@ static bool is_left_to_restic(int error)
     return error != ENOMEM && error != EMFILE && error != ENFILE;
 }
 
-int restic_supplement_write(int volume_fd, int out_fd, struct err *warning, struct err *err)
+int restic_supplement_write(int volume_fd, int out_fd, struct restic_watchdog *watchdog,
+                            struct err *warning, struct err *err)
 {
     CLEANUP_FREE struct writer *w = mem_alloc(sizeof *w);
     if (!w)
         return err_set(err, E_NOMEM, "out of memory");
     if (!file_real_path(volume_fd, w->top, sizeof w->top))
         return err_set(err, E_LIMIT, "the volume's path is too long");
+    w->watchdog = watchdog;
     w->warning = warning;
     w->err = err;
     buf_init(&w->records, RESTIC_SUPPLEMENT_MAX_BYTES - sizeof LEFT_OUT);
@@ -132,21 +134,29 @@ static bool replace_link(int parent_fd, const char *name, const char *target)
            futimens(parent_fd, (struct timespec[]){parent.st_atim, parent.st_mtim}) == 0;
 }
 
+/* The old link is removed first, so the kernel must accept the new one. */
+static bool is_target(struct str text)
+{
+    return restic_supplement_has_text(text) && text.n < PATH_MAX && str_find_byte(text, 0) < 0;
+}
+
 static bool apply_record(int staging_fd, const char *path, const char *name, struct str encoded)
 {
     CLEANUP_FD int fd = -1;
-    char value[XATTR_BYTES + 8], fd_path[PATH_FD_TEXT];
+    char value[XATTR_BYTES + 8];
     size_t n;
     errno = EINVAL;
     if (encoded.n >= base64_encoded_size(XATTR_BYTES) || base64_decode(value, &n, encoded) < 0 ||
-        (name[0] && !restic_supplement_has_xattr(name)))
+        !(name[0] ? restic_supplement_has_xattr(name) : is_target(str_make(value, n))))
         return false;
     value[n] = 0;
+    if (name[0] && cstr_eq(path, "."))
+        return fsetxattr(staging_fd, name, value, n, 0) == 0;
+    if (volume_part_open_parent(staging_fd, path, &fd, NULL) < 0)
+        return false;
     if (!name[0])
-        return volume_part_open_parent(staging_fd, path, &fd, NULL) == 0 &&
-               replace_link(fd, volume_part_name(path), value);
-    return path_open_plain(staging_fd, path, O_PATH | O_NOFOLLOW, true, &fd) == 0 &&
-           setxattr(path_of_fd(fd, fd_path), name, value, n, 0) == 0;
+        return replace_link(fd, volume_part_name(path), value);
+    return fchdir(fd) == 0 && lsetxattr(volume_part_name(path), name, value, n, 0) == 0;
 }
 
 int restic_supplement_apply(int in_fd, int staging_fd, const char *part, struct err *warning,
@@ -158,8 +168,13 @@ int restic_supplement_apply(int in_fd, int staging_fd, const char *part, struct 
     const int rc = fd_read_all(in_fd, RESTIC_SUPPLEMENT_MAX_BYTES, &a, &rest, err);
     if (rc < 0)
         return err_wrap(err, rc, RESTIC_SUPPLEMENT_PATH);
-    while (str_split(&rest, 0, &path) && str_split(&rest, 0, &name) &&
-           str_split(&rest, 0, &value)) {
+    while (rest.n) {
+        if (!str_split(&rest, 0, &path) || !str_split(&rest, 0, &name) ||
+            !str_split(&rest, 0, &value) || !rest.p) {
+            err_set(warning, E_SYNTAX,
+                    MISSING "may be missing: " RESTIC_SUPPLEMENT_PATH " is truncated");
+            break;
+        }
         if (!path.n) {
             err_set(warning, E_LIMIT, MISSING "did not fit into that backup");
             continue;

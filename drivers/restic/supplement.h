@@ -12,6 +12,7 @@
 #ifndef DRIVERS_RESTIC_SUPPLEMENT_H
 #define DRIVERS_RESTIC_SUPPLEMENT_H
 
+#include "drivers/restic/watchdog.h"
 #include "lib/base/str.h"
 
 /* It sorts after each claim's path, which must stay the snapshot's first. */
@@ -24,11 +25,12 @@ bool restic_supplement_has_text(struct str text);
 bool restic_supplement_has_xattr(const char *name);
 
 /* Appends the volume's records. `warning` is set if some are left out. */
-int restic_supplement_write(int volume_fd, int out_fd, struct err *warning,
-                            struct err *err) MUST_CHECK;
+int restic_supplement_write(int volume_fd, int out_fd, struct restic_watchdog *watchdog,
+                            struct err *warning, struct err *err) MUST_CHECK;
 
 /* Applies those of `part` ("": all) to the restored files in staging_fd, which stands for the
- * directory that holds the part. `warning` is set if some cannot be applied. */
+ * directory that holds the part. `warning` is set if some are malformed or cannot be applied. It
+ * follows no link, and changes the working directory. */
 int restic_supplement_apply(int in_fd, int staging_fd, const char *part, struct err *warning,
                             struct err *err) MUST_CHECK;
 

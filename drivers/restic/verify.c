@@ -13,6 +13,7 @@
 #include "kernel-glue/abi/path.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/restic_output.h"
+#include "lib/codec/restic_snapshots.h"
 #include "lib/port/file.h"
 
 #define DAMAGED_DIR "damaged" /* in a directory's repository; restic ignores it */
@@ -208,12 +209,46 @@ static void describe(const struct verification *v, const struct err *failure,
     str_shorten_append(out, size, ". restic reports: %s", v->first);
 }
 
+/* `restic check` knows of no snapshot that has been deleted. */
+static int find_lost_backups(const struct restic_call *c, struct restic_result *result,
+                             struct err *err)
+{
+    struct json *snapshots = NULL;
+    if (!json_count(json_get(c->job, "stored")))
+        return 0;
+    const int rc = restic_list_snapshots(
+        c, "--tag=" RESTIC_TAG_CLUSTER, json_path_cstr(c->job, "cluster"), result, &snapshots, err);
+    if (rc < 0)
+        return rc;
+    const struct json *lost = restic_backups_lost(c->arena, snapshots, c->job);
+    const struct json *first = json_first(lost);
+    if (!lost)
+        return err_set(err, E_NOMEM, "out of memory");
+    if (!first)
+        return 0;
+    result->damaged = true;
+    str_shorten_format(result->warning, sizeof result->warning,
+                       "the repository %s lacks the last backup of the claim %s/%s, of %s",
+                       json_path_cstr(c->job, "secrets.directory"),
+                       json_path_cstr(first, "namespace"), json_path_cstr(first, "name"),
+                       json_path_cstr(first, "time"));
+    if (first->next)
+        str_shorten_append(result->warning, sizeof result->warning, ", and of %u more",
+                           (unsigned)json_count(lost) - 1);
+    str_shorten_append(result->warning, sizeof result->warning,
+                       ". The next backup stores its data again. Find out what deletes snapshots, "
+                       "such as a lifecycle rule of the bucket");
+    return 0;
+}
+
 int restic_verify(const struct restic_call *c, struct restic_result *result, struct err *err)
 {
     struct verification v = {.call = c};
     int rc = restic_command_version(c, &v.version, err);
     if (rc == 0 && (rc = find_damage(&v, err)) == 0)
         rc = repair(&v, err);
+    if (!v.first[0] && rc == 0)
+        return find_lost_backups(c, result, err);
     if (!v.first[0] || rc == -E_CLOSED)
         return rc;
     uint8_t first_byte;

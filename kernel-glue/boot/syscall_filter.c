@@ -84,6 +84,7 @@ static const struct row rows[] = {
     {SYSCALLS_METADATA, CALLS("linkat", "symlinkat", "readlinkat", "mknodat", "syncfs"), ALWAYS},
     {SYSCALLS_METADATA, CALLS("fchown", "fchownat", "fchmodat"), ALWAYS},
     {SYSCALLS_METADATA, CALLS("utimensat", "fsetxattr"), ALWAYS},
+    {SYSCALLS_LINK_XATTRS, CALLS("fchdir", "lsetxattr"), ALWAYS},
     {SYSCALLS_ATTRIBUTES, CALLS("statx", "readlinkat", "flistxattr", "fgetxattr"), ALWAYS},
 
     {SYSCALLS_SOCKET_IO, CALLS("sendto", "recvfrom", "shutdown"), ALWAYS},

@@ -10,4 +10,5 @@ fixtures_backup_transfer_fuzz := $(FUZZ_SIMULATION) tests/unit/controlplane/stor
 fixtures_etcd_request_fuzz := $(FUZZ_SIMULATION) tests/unit/controlplane/store/sim_disk.c
 fixtures_http2_client_fuzz := $(FUZZ_SIMULATION) tests/fuzz/wire/http2_script.c
 fixtures_layer_fuzz := tests/fuzz/child.c
+fixtures_restic_supplement_fuzz := tests/fuzz/child.c
 fixtures_upstream_http2_fuzz := $(fixtures_http2_client_fuzz)

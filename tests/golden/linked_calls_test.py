@@ -36,6 +36,7 @@ ENTRY_POINTS = {
     "setup, reading files": "files_list files_read operation_write_json",
     "setup, removing files": "files_remove operation_write_json",
     "setup, a volume's archive": "unpack_layer operation_write_json",
+    "setup, a volume's attributes": "restic_supplement_apply",
     "setup, a packet capture": "capture_receive output_write output_wait operation_write_json",
 }
 

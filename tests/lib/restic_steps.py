@@ -57,8 +57,11 @@ class Machine:
         (path := self.data / "volumes" / claim).mkdir(exist_ok=True)
         return path
 
+    def command(self, action: str, **arguments: Any) -> list[str | Path]:
+        return [BUILD / "restic_step", self.data, json.dumps({**self.job, "action": action, **arguments})]
+
     def start(self, action: str, **arguments: Any) -> "subprocess.Popen[bytes]":
-        return subprocess.Popen([BUILD / "restic_step", self.data, json.dumps({**self.job, "action": action, **arguments})], stdout=subprocess.PIPE)
+        return subprocess.Popen(self.command(action, **arguments), stdout=subprocess.PIPE)
 
     def attempt(self, action: str, **arguments: Any) -> Result:
         return result_of(self.start(action, **arguments))
@@ -100,4 +103,7 @@ class Machine:
 
 
 def result_of(process: "subprocess.Popen[bytes]") -> Result:
-    return dict(json.loads(process.communicate()[0]))
+    """A process that is stuck in the kernel may keep the pipe open."""
+    assert process.stdout
+    with process:
+        return dict(json.loads(process.stdout.readline()))

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "lib/base/map.h"
 #include "lib/codec/restic_output.h"
 #include "lib/codec/time.h"
 
@@ -377,6 +378,31 @@ struct json *restic_points(struct arena *a, const struct json *snapshots, struct
             named += put_claims(a, point, s);
     }
     return a->failed ? NULL : points;
+}
+
+struct json *restic_backups_lost(struct arena *a, const struct json *snapshots,
+                                 const struct json *job)
+{
+    struct json *lost = json_new(a, JSON_ARRAY);
+    struct repository r;
+    struct map newest = {0}; /* points, by their paths */
+    int rc = read_repository(a, snapshots, &r) ? 0 : -E_NOMEM;
+    for (size_t i = 0; i < r.count && rc == 0; i++) {
+        struct snapshot *s = r.at[i];
+        if (s->point == s && !map_has(&newest, s->path) &&
+            str_eq(json_path_str(job, "cluster"), s->cluster) &&
+            str_eq(json_path_str(job, "backup"), s->backup))
+            rc = map_set(&newest, s->path, s, NULL);
+    }
+    for (const struct json *b = json_first(json_get(job, "stored")); b; b = b->next) {
+        const char *path =
+            restic_claim_path(a, json_path_str(b, "namespace"), json_path_str(b, "name"));
+        const struct snapshot *s = map_get(&newest, str_of(path));
+        if (!s || str_cmp(s->time, json_path_str(b, "time")) < 0)
+            json_append(a, lost, json_clone(a, b));
+    }
+    map_done(&newest, NULL);
+    return rc < 0 || a->failed ? NULL : lost;
 }
 
 /* ---- retention ---- */

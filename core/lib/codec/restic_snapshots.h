@@ -50,6 +50,11 @@ const char *restic_claim_path(struct arena *a, struct str namespace, struct str 
 enum { RESTIC_POINTS_MAX_CLAIMS = 2048 };
 struct json *restic_points(struct arena *a, const struct json *snapshots, struct str path);
 
+/* Those of the job's `stored` backups, each {namespace, name, time}, whose claim has no point of
+ * the job's cluster and Backup of that run or a later one. */
+struct json *restic_backups_lost(struct arena *a, const struct json *snapshots,
+                                 const struct json *job);
+
 /* The snapshot of that path with that ID. If a commit has replaced it since it was listed, its
  * replacement, which has the same files. NULL if it is gone. */
 const struct json *restic_snapshots_get(const struct json *snapshots, struct str path,

@@ -14,6 +14,7 @@ enum {
     FSETID = 1 << 4,
     NET_ADMIN = 1 << 12,
     NET_RAW = 1 << 13,
+    SYS_ADMIN = 1 << 21,
     MKNOD = 1 << 27,
 };
 #define SETFCAP (UINT64_C(1) << 31)
@@ -92,6 +93,10 @@ const struct confine setup_file_reader_rights = {.capabilities = DAC_READ_SEARCH
                                                  .secret = true};
 const struct confine setup_file_remover_rights = {.capabilities = DAC_OVERRIDE | FOWNER,
                                                   .syscalls = SYSCALLS_FILES | SYSCALLS_MEMFD};
+const struct confine setup_attribute_rights = {
+    .capabilities = CHOWN | DAC_OVERRIDE | FOWNER | SYS_ADMIN,
+    .syscalls = SYSCALLS_OPEN | SYSCALLS_RENAME | SYSCALLS_METADATA | SYSCALLS_LINK_XATTRS,
+    .secret = true};
 
 struct confine setup_restore_rights(enum role_id id)
 {

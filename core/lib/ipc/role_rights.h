@@ -18,5 +18,7 @@ extern const struct confine setup_parser_rights, setup_reader_rights, setup_down
 struct confine setup_restore_rights(enum role_id id);
 /* The same before it reads or removes files of a volume or a hostPath. */
 extern const struct confine setup_file_reader_rights, setup_file_remover_rights;
+/* And before it applies drivers/restic/supplement.h, whose xattrs need SYS_ADMIN. */
+extern const struct confine setup_attribute_rights;
 
 #endif

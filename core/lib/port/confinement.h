@@ -28,6 +28,7 @@ enum syscall_group {
     SYSCALLS_PACKET = 1 << 13,
     SYSCALLS_ATTRIBUTES = 1 << 14, /* read links and xattrs */
     SYSCALLS_PIPE = 1 << 15,
+    SYSCALLS_LINK_XATTRS = 1 << 16, /* set xattrs of files that cannot be opened */
 
     SYSCALLS_FILES = SYSCALLS_OPEN | SYSCALLS_FILE_IO | SYSCALLS_RENAME,
     SYSCALLS_SERVER = SYSCALLS_SOCKET_IO | SYSCALLS_ACCEPT,

@@ -15,6 +15,8 @@ from pathlib import Path
 from typing import Any, Callable, Iterator
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[2] / "lib")]
+import confinement  # noqa: E402
+import fuse_share  # noqa: E402
 import hosts  # noqa: E402
 import steps  # noqa: E402
 from pods import same  # noqa: E402
@@ -62,7 +64,7 @@ def an_interrupted_commit_is_restored_and_expires_whole(top: Path) -> None:
     [point] = m.points("b")
     same((point["snapshot"][:8], point["time"], point["readTime"]), (b[:8], run["time"], "2001-09-09T01:46:41Z"))
     m.step("expire", keep=1)
-    assert "some files were unreadable" in m.restore("b", snapshot=point["snapshot"])[1]
+    same([(m.points(claim)[0]["incomplete"], m.restore(claim)[1]) for claim in "ab"], 2 * [(True, "")])  # the node warns of it
     m.step("commit", **run, snapshots=[b])
     (m.volume("b") / "f").write_text("second")
     m.back_up("a", "b")
@@ -118,6 +120,22 @@ def names_links_and_attributes_come_back(top: Path) -> None:
     with mounted("ramfs", "mode=700", m.data / "volumes"):  # it has no extended attributes
         warning = m.restore("a")[1]
     assert "extended attributes or link targets are missing, first the attribute" in warning and "cannot restore the attribute trusted." in warning, warning
+
+
+def attributes_are_set_with_the_documented_rights(top: Path) -> None:
+    m = Machine(top)
+    fill_with_attributes(m.volume("a"))
+    m.back_up("a")
+    confinement.build_inspector(inspector := str(m.top / "inspector"))
+    command = m.command("restore", **m.source("a"), snapshot=m.points("a")[0]["snapshot"])
+    restore = subprocess.Popen(["bash", "-c", 'read go; exec -a "keelson: setup" "$@"', "bash", *command], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    with subprocess.Popen([inspector, "follow", str(restore.pid)], stdout=subprocess.PIPE, text=True) as tracer:
+        assert restore.stdin and tracer.stdout and tracer.stdout.readline() + tracer.stdout.readline() == "following\n\n"
+        restore.stdin.close()
+        records = confinement.parse(tracer.stdout.read())
+    same(result_of(restore), {})
+    [record] = [record for record in records if record["PPid"] == str(restore.pid) and record["NSpid"] == record["Pid"]]
+    same(confinement.differences(record, "setup, a volume's attributes"), [])
 
 
 def a_snapshot_of_0_4_0_names_what_it_lacks(top: Path) -> None:
@@ -211,6 +229,18 @@ def a_flipped_bit_in_a_bucket_is_reported_until_it_is_gone(top: Path) -> None:
     assert len(listed["points"]) == 1 and "corrupt snapshot" in listed["warning"], listed
 
 
+def a_deleted_snapshot_is_damage_until_the_next_backup(top: Path) -> None:
+    m = with_photo(top)
+    m.back_up("a", "b")
+    stored = [{"namespace": "shop", "name": claim, "time": m.points("a")[0]["time"]} for claim in "ba"]
+    same(m.step("verify", stored=stored), {"damaged": False})
+    m.restic("forget", m.points("a")[0]["snapshot"])
+    result = m.step("verify", stored=stored)
+    assert result["damaged"] and "lacks the last backup of the claim shop/a, of 2030-01-02T00:00:00Z. " in result["warning"], result
+    m.back_up("a")
+    same(m.step("verify", stored=stored), {"damaged": False})
+
+
 # ---- lanes ----
 
 def stop_ends_only_its_lane_and_leaves_no_lock(top: Path) -> None:
@@ -249,9 +279,78 @@ def no_data_is_pruned_during_a_restore(top: Path) -> None:
     m.server.fail()
     same(result_of(restore), {})
     assert (m.data / "volumes/a+import/photo").read_bytes() == photo
-    m.back_up("a")
     m.step("expire", keep=1)
     assert not pack.exists()
+
+
+def a_prune_that_has_failed_is_repeated(top: Path) -> None:
+    m = with_photo(top, bucket=True)
+    pack = m.files("data")[-1]
+    (m.volume("a") / "photo").unlink()
+    m.back_up("a")
+    m.server.fail(lambda method, key: (403, "denied") if method == "PUT" and "/index/" in key else None)
+    result = m.attempt("expire", keep=1)
+    assert "denied" in result["error"], result
+    same((len(m.files("snapshots")), pack.exists()), (1, True))
+    m.server.fail()
+    m.step("expire", keep=1)
+    assert not pack.exists()
+
+
+def beside(m: Machine) -> Machine:
+    """Another node, with the same repository."""
+    other = Machine(m.top)
+    other.job = {**m.job, "node": "node2"}
+    return other
+
+
+def a_restore_survives_the_prune_of_another_node(top: Path) -> None:
+    m = Machine(top, bucket=True)
+    for name in "photo", "gone":
+        (m.volume("a") / name).write_bytes(os.urandom(2 * MIB))
+    m.back_up("a")
+    pack, other = m.files("data")[-1], beside(m)
+    (m.volume("a") / "gone").unlink()
+    m.back_up("a")
+    snapshot = m.points("a")[0]["snapshot"]
+    m.server.requests.clear()
+    m.server.fail(lambda method, key: SILENCE if key.endswith(pack.name) else None)
+    restore = other.start("restore", **other.source("a"), snapshot=snapshot)
+    until(lambda: [key for _, key in m.server.requests if key.endswith(pack.name)])
+    m.restic("forget", "--keep-last=1", "--prune")
+    assert not pack.exists()
+    m.server.fail()
+    same(result_of(restore), {})
+    same(describe(other.data / "volumes/a+import"), describe(m.volume("a")))
+    m.files("data")[-1].unlink()
+    assert "pruned" not in other.attempt("restore", **other.source("a"), snapshot=snapshot)["error"]
+
+
+def a_list_survives_the_removal_of_a_snapshot(top: Path) -> None:
+    m = with_photo(top, bucket=True)
+    [old] = m.files("snapshots")
+    m.back_up("a")
+    m.server.requests.clear()
+    m.server.fail(lambda method, key: SILENCE if key.endswith(old.name) else None)
+    listing = m.start("list", claim="a")
+    until(lambda: [key for _, key in m.server.requests if key.endswith(old.name)])
+    old.unlink()
+    m.server.fail()
+    result = result_of(listing)
+    assert len(result.get("points", [])) == 1, result
+
+
+def a_snapshot_that_is_being_restored_does_not_expire(top: Path) -> None:
+    m = with_photo(top)
+    [point], photo = m.points("a"), (m.volume("a") / "photo").read_bytes()
+    (m.volume("a") / "photo").unlink()
+    m.back_up("a")
+    m.back_up("a")
+    m.step("expire", keep=1, restoring={point["snapshot"]: True})
+    same(len(m.files("snapshots")), 2)
+    assert (m.restore("a", snapshot=point["snapshot"])[0] / "photo").read_bytes() == photo
+    m.step("expire", keep=1)
+    same(len(m.files("snapshots")), 1)
 
 
 def a_run_reads_each_snapshot_once_and_leaves_no_cache(top: Path) -> None:
@@ -288,11 +387,47 @@ def stuck_steps_fail_with_what_the_server_said(top: Path) -> None:
             assert all(words in result.get("error", "") for words in case[4]) and "test-secret" not in result["error"], (case, result)
 
 
+@contextlib.contextmanager
+def hung_backup(top: Path, opcode: int) -> Iterator[tuple[Machine, "subprocess.Popen[bytes]"]]:
+    """Its repository is a share that stops responding at such a request. Afterwards the lane must work again."""
+    m = Machine(top)
+    share = fuse_share.FuseShare(str(m.repository))
+    share.ignored.add(opcode)
+    try:
+        backup = m.start("backup", **m.next_run(), **m.source("a"))
+        until(lambda: [request for request in share.waiting if request[0] == opcode])
+        yield m, backup
+        assert "stuck in the kernel" in m.attempt("open")["error"]
+        (elsewhere := m.top / "elsewhere").mkdir()
+        same(m.step("list", claim="a", hostPath=str(elsewhere)), {"points": []})
+    finally:
+        share.ignored.clear()
+        subprocess.run(["umount", "--lazy", m.repository], check=True)
+    m.step("open")
+
+
+def a_step_on_a_hung_file_system_can_be_stopped(top: Path) -> None:
+    for opcode in fuse_share.OPENDIR, fuse_share.STATFS:  # before the sandbox, and in it
+        with hung_backup(top, opcode) as (m, backup):
+            m.step("stop", lane="write")
+            same(result_of(backup)["error"], "restic was stopped")
+
+
+def a_step_on_a_hung_file_system_has_a_deadline(top: Path) -> None:
+    with hung_backup(top, fuse_share.OPENDIR) as (_, outside), hung_backup(top, fuse_share.STATFS) as (_, inside):
+        for backup in outside, inside:
+            until(lambda: backup.poll() is not None, seconds=600)
+            assert "a file system does not respond within 120 s" in result_of(backup)["error"]
+
+
 STEPS: list[Callable[[Path], None]] = [
     an_interrupted_commit_is_restored_and_expires_whole, an_unreadable_bucket_is_not_taken_for_an_empty_one, names_links_and_attributes_come_back,
     a_snapshot_of_0_4_0_names_what_it_lacks, a_sparse_file_needs_no_more_space_than_it_had, lost_objects_are_stored_again,
     flipped_bits_in_a_directory_are_stored_again, a_flipped_bit_in_a_bucket_is_reported_until_it_is_gone, stop_ends_only_its_lane_and_leaves_no_lock,
-    no_data_is_pruned_during_a_restore, a_run_reads_each_snapshot_once_and_leaves_no_cache, stuck_steps_fail_with_what_the_server_said]
+    no_data_is_pruned_during_a_restore, a_run_reads_each_snapshot_once_and_leaves_no_cache, stuck_steps_fail_with_what_the_server_said,
+    a_prune_that_has_failed_is_repeated, a_restore_survives_the_prune_of_another_node, a_list_survives_the_removal_of_a_snapshot,
+    a_snapshot_that_is_being_restored_does_not_expire, a_deleted_snapshot_is_damage_until_the_next_backup,
+    a_step_on_a_hung_file_system_can_be_stopped, a_step_on_a_hung_file_system_has_a_deadline, attributes_are_set_with_the_documented_rights]
 
 
 def main() -> int:

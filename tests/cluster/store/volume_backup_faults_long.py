@@ -111,7 +111,7 @@ def an_incomplete_backup_is_restored_with_a_warning(h: hosts.Hosts) -> None:
     shop = shop_of(h)
     shop.restic(target_of(h), "tag", "--add", "incomplete")
     shop.stop("app")
-    assert "Warning: some files were unreadable" in shop.restore("data", "local")
+    same(shop.restore("data", "local").count("Warning: some files were unreadable"), 1)
     shop.start("app", "data")
 
 
@@ -188,8 +188,42 @@ def a_deleted_backup_ends_its_restic_also_after_a_restart(h: Node) -> None:
     until(lambda: os.listdir(Path(h.host("node1").data, "restic")), lambda names: names == ["lock"])
 
 
+def a_deleted_snapshot_is_a_problem_until_the_next_backup(h: Node) -> None:
+    shop, target = shop_of(h), Path(h.dir, "plain")
+    target.mkdir()
+    h.api().apply(thing("Backup", "plain", VERSION, spec={"schedule": NEVER, "plain": True, "keep": 1, "volumes": {"path": str(target)}}))
+    at = shop.back_up("plain", "data", "other")
+    shop.verified("plain")
+    [snapshot] = json.loads(shop.restic(target, "snapshots", "--json", "--no-lock", "--path", "/volumes/shop/data"))
+    (target / shop.secret()["directory"] / "snapshots" / snapshot["id"]).unlink()
+    [job] = [job for job in h.api().list("volumejobs") if job["spec"]["type"] == "Verify"]
+    h.api().delete("volumejob", job["metadata"]["name"])
+    until(lambda: shop.keelson("health", status=None), lambda report: any(
+        line.startswith("Problem") and f"lacks the last backup of the claim shop/data, of {at}" in line for line in report.splitlines()))
+    shop.back_up("plain", "data", "other")
+    shop.verified("plain")
+    assert "damaged" not in shop.keelson("health", status=None)
+
+
+def the_point_of_a_waiting_restore_does_not_expire(h: Node) -> None:
+    shop = shop_of(h)
+    saved = shop.run("app", "md5sum /v/large")
+    h.api().delete("volumerestore", "other", namespace=NAMESPACE)
+    h.api().apply(in_shop(thing("VolumeRestore", "other", VERSION, spec={"backupName": "plain", "source": {"name": "data"}})))
+    shop.restore_reaches("other", "Pending", "is using the volume")
+    shop.run("app", CHANGE)
+    shop.back_up("plain", "data")
+    shop.verified("plain")
+    same(len(shop.snapshots(Path(h.dir, "plain"), "data")), 2)
+    shop.stop("other")
+    shop.restore_reaches("other", "Succeeded")
+    shop.start("other", "other")
+    same(shop.run("other", "md5sum /v/large"), saved)
+
+
 hosts.enter_namespace()
 sys.exit(hosts.run(Node(1), [(step.__name__.replace("_", " "), step) for step in (
     a_full_target_recovers_when_keep_is_lowered, a_restore_does_not_fill_the_disk, a_canceled_restore_ends_its_restic_and_releases_the_pods,
     an_incomplete_backup_is_restored_with_a_warning, a_forgotten_restore_is_a_problem, a_failed_restore_is_a_problem,
-    a_target_that_is_not_mounted_gets_no_backup, a_stuck_backup_does_not_hold_up_a_restore, a_deleted_backup_ends_its_restic_also_after_a_restart)]))
+    a_target_that_is_not_mounted_gets_no_backup, a_stuck_backup_does_not_hold_up_a_restore, a_deleted_backup_ends_its_restic_also_after_a_restart,
+    a_deleted_snapshot_is_a_problem_until_the_next_backup, the_point_of_a_waiting_restore_does_not_expire)]))

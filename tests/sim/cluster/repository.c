@@ -174,6 +174,13 @@ struct json *repository_points(const struct repository_step *s)
     return json_clone(s->arena, restic_points(&a, list_snapshots(s->repository, &a), path_of(s)));
 }
 
+bool repository_lacks_backup(const struct repository_step *s)
+{
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, SCRATCH_BYTES);
+    return json_count(restic_backups_lost(&a, list_snapshots(s->repository, &a), s->job)) > 0;
+}
+
 const struct snapshot *repository_find(const struct repository_step *s)
 {
     CLEANUP_ARENA struct arena a;

@@ -45,6 +45,7 @@ bool repository_commit(const struct repository_step *s);
 bool repository_expire(const struct repository_step *s);
 
 struct json *repository_points(const struct repository_step *s); /* for the action `list` */
+bool repository_lacks_backup(const struct repository_step *s);   /* for the action `verify` */
 /* The snapshot that the action `restore` reads, or NULL. */
 const struct snapshot *repository_find(const struct repository_step *s);
 

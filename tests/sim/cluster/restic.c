@@ -273,6 +273,9 @@ static int expire(struct step *s)
 
 static int verify(struct step *s)
 {
+    if (repository_lacks_backup(&s->on))
+        sim_fail("the verification of %s misses a backup that nobody has deleted",
+                 repository_name(s));
     json_set_bool(&sim.arena, s->result, "damaged", s->target->damage != INTACT);
     if (s->target->damage == INTACT)
         return 0;

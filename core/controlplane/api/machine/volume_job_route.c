@@ -6,8 +6,8 @@
  *
  *   always    cluster, and members: the stored job, and for a Backup also the due ones of the
  *             PersistentVolumes in the query's volumes=A,B, which are then copied together
- *   Backup    the node's repository, hasBackups, force
- *   Verify    the node's repository, part, parts
+ *   Backup    the node's repository, hasBackups, force, restoring
+ *   Verify    the node's repository, part, parts, restoring
  *   List      a selection, and the repositories
  *   Restore   the same, with only the repository of spec.point. Nothing for an undo
  */
@@ -93,6 +93,28 @@ static void add_members(struct volume_job_lookup *l, const struct json *first, s
     }
 }
 
+static bool add_restored_snapshot(void *ctx, struct store_value *v)
+{
+    struct volume_job_lookup *l = ctx;
+    struct str ns, name;
+    if (str_find(store_value_bytes(v), l->node) < 0)
+        return true;
+    object_key_split(store_value_key(v), false, &ns, &name);
+    const struct json *job = volume_job_load(l, MACHINE_GROUP, "volumejobs", STR(""), name);
+    if (str_eq(json_path_str(job, "spec.point.node"), l->node) &&
+        volume_job_is_of_cluster(job, l->cluster) && !volume_job_has_phase(job, "Succeeded"))
+        json_set_key(l->a, json_object_at(l->a, l->job, "restoring"),
+                     json_path_str(job, "spec.point.snapshot"), json_new_bool(l->a, true));
+    return true;
+}
+
+/* Retention must leave the snapshots of this node that a restore on any node has chosen. */
+static void put_restoring(struct volume_job_lookup *l)
+{
+    volume_job_each_stored(l, STR("/" MACHINE_GROUP "/volumejobs/restore-"), add_restored_snapshot,
+                           l);
+}
+
 /* The leader moves the status to a run once it has written all of the run's jobs. */
 static int describe_backup(struct volume_job_lookup *l, const struct json *job, struct str volumes)
 {
@@ -104,6 +126,7 @@ static int describe_backup(struct volume_job_lookup *l, const struct json *job, 
     const struct json *entry = volume_backup_entry(
         backup, json_path_str(job, "spec.claim.namespace"), json_path_str(job, "spec.claim.name"));
     add_members(l, job, volumes);
+    put_restoring(l);
     json_set_bool(l->a, l->job, "hasBackups",
                   json_path(job, "status.time") ||
                       (json_get(entry, "time") && !json_get(entry, "formerNodes")));
@@ -125,6 +148,7 @@ static int describe_verify(struct volume_job_lookup *l, const struct json *job)
     json_set_i64(l->a, l->job, "parts", parts);
     json_set_i64(l->a, l->job, "part", parts ? counter % parts + 1 : 0);
     json_set_bool(l->a, l->job, "hasBackups", true);
+    put_restoring(l);
     return volume_job_put_repository(l, backup, l->node);
 }
 

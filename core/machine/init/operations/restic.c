@@ -14,18 +14,23 @@
 #include "drivers/volume/local.h"
 #include "drivers/volume/staging.h"
 #include "kernel-glue/abi/path.h"
+#include "kernel-glue/abi/process.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/names.h"
 #include "lib/codec/restic_output.h"
 #include "lib/codec/restic_snapshots.h"
+#include "lib/ipc/operation.h"
 #include "lib/ipc/outbound_client.h"
+#include "lib/ipc/role_rights.h"
 #include "lib/port/fd.h"
 #include "lib/port/file.h"
+#include "lib/port/image_confine.h"
 
 #define DISK_DIR "volume-backups" /* in the mount point of a data disk */
 
 enum { MAX_CA_BYTES = 4 * 1024 * 1024, MAX_HOST_NAME_BYTES = 64 };
-enum { ATTEMPT_BYTES = 8, MAX_PARTS = 256 };
+enum { MAX_RESULT_BYTES = 4 * OPERATION_JSON_MAX_BYTES };
+enum { ATTEMPT_BYTES = 8, MAX_PARTS = 256, MAX_RESTORES = 3 };
 
 struct run {
     struct operation_call *call;
@@ -36,7 +41,9 @@ struct run {
     restic_step_fn *step;
     struct restic_lane lane;
     struct local_volumes volumes;
+    const struct action *action;
     int data_fd;
+    int result_fd; /* the result of the watchdog's child, as JSON */
     bool keeps_cache;
 };
 
@@ -47,9 +54,7 @@ static const char *text(const struct run *r, const char *path)
 
 static void run_close(struct run *r)
 {
-    path_close(&r->sandbox.repository_fd);
-    path_close(&r->sandbox.volume_fd);
-    path_close(&r->sandbox.disk_fd);
+    path_close(&r->result_fd);
     path_close(&r->sandbox.exchange_fd);
     restic_lane_close(&r->lane, r->keeps_cache);
     path_close(&r->volumes.fd);
@@ -190,8 +195,7 @@ static int open_volume(struct run *r, const struct runtime_volume *v, int *ret_f
 static int run_inside(const void *ctx, void *result, struct err *err)
 {
     const struct run *r = ctx;
-    const int rc = restic_lane_join(RESTIC_SANDBOX_LOCK_FD, r->lane.id, err);
-    return rc < 0 ? rc : r->step(&r->restic, result, err);
+    return r->step(&r->restic, result, err);
 }
 
 static int run_step(struct run *r, restic_step_fn *step, struct err *err)
@@ -242,7 +246,8 @@ static int back_up(struct run *r, struct err *err)
     int rc = check_run(r, err);
     if (rc < 0 || (rc = name_volume(r, err)) < 0 || (rc = open_repository(r, false, err)) < 0 ||
         (rc = open_volume(r, &v, &s->volume_fd, err)) < 0 ||
-        (rc = restic_supplement_write(s->volume_fd, s->exchange_fd, &warning, err)) < 0)
+        (rc = restic_supplement_write(s->volume_fd, s->exchange_fd, r->restic.watchdog, &warning,
+                                      err)) < 0)
         return rc;
     s->volume_at = r->restic.path;
     if ((rc = run_step(r, restic_backup, err)) < 0)
@@ -275,7 +280,6 @@ static int expire(struct run *r, struct err *err)
 {
     if (!text(r, "cluster")[0] || !text(r, "backup")[0])
         return err_set(err, E_INVALID, "the job does not name its cluster and Backup");
-    r->restic.restore_is_running = restic_lane_sees_restore(&r->lane);
     const int rc = open_repository(r, false, err);
     return rc < 0 ? rc : run_step(r, restic_expire, err);
 }
@@ -345,7 +349,9 @@ static int open_staging(struct run *r, const char *part, struct err *err)
         .encryption = (enum runtime_encryption)json_path_i64(arguments, "encryption", 0)};
     CLEANUP_FD int parent_fd = -1;
     const char *slash = strrchr(part, '/');
+    r->restic.watchdog->is_paused = true; /* it removes the files of an earlier attempt */
     int rc = volume_staging_open(&r->volumes, &v, part, &r->sandbox.volume_fd, err);
+    r->restic.watchdog->is_paused = false;
     if (rc < 0 || (rc = local_volume_open_parent(&r->volumes, v.path, &parent_fd, err)) < 0)
         return rc;
     if (path_open_in(parent_fd, ".", O_TMPFILE | O_WRONLY, 0, &r->sandbox.disk_fd) < 0)
@@ -354,6 +360,31 @@ static int open_staging(struct run *r, const char *part, struct err *err)
     r->sandbox.volume_at = arena_printf(r->a, RESTIC_TARGET "%s/%.*s", r->restic.path,
                                         slash ? (int)(slash - part) : 0, part);
     return 0;
+}
+
+/* A restore holds no lock, so a prune can move its data, as one of another node does. */
+static int stage(struct run *r, const char *part, struct err *err)
+{
+    for (int attempt = 1;; attempt++) {
+        int rc = open_staging(r, part, err);
+        if (rc < 0 || (rc = run_step(r, restic_restore, err)) == 0 || !r->result.was_pruned)
+            return rc;
+        if (attempt == MAX_RESTORES)
+            return err_wrap(err, rc, "the repository was pruned during each of %d attempts",
+                            attempt);
+        path_close(&r->sandbox.volume_fd);
+        path_close(&r->sandbox.disk_fd);
+    }
+}
+
+/* The supplement comes from the repository. A directory's descriptor would lead out of the root. */
+static int confine_to_staging(const struct run *r, struct err *err)
+{
+    const struct restic_sandbox *s = &r->sandbox;
+    const int kept[] = {s->volume_fd, s->exchange_fd, s->lock_fd, r->result_fd};
+    if (process_close_others(STDERR_FILENO + 1, kept, sizeof kept / sizeof kept[0]) < 0)
+        return err_set_errno(err, "cannot close descriptors");
+    return image_confine_files(s->volume_fd, &setup_attribute_rights, err);
 }
 
 static int restore(struct run *r, struct err *err)
@@ -365,8 +396,10 @@ static int restore(struct run *r, struct err *err)
         return err_set(err, E_INVALID, "a restore needs the ID of its snapshot");
     int rc = name_volume(r, err);
     if (rc < 0 || (rc = restic_lane_announce_restore(&r->lane, err)) < 0 ||
-        (rc = open_repository(r, false, err)) < 0 || (rc = open_staging(r, part, err)) < 0 ||
-        (rc = run_step(r, restic_restore, err)) < 0 ||
+        (rc = open_repository(r, false, err)) < 0 || (rc = stage(r, part, err)) < 0)
+        return rc;
+    r->restic.watchdog->is_paused = true;
+    if ((rc = confine_to_staging(r, err)) < 0 ||
         (rc = restic_supplement_apply(s->exchange_fd, s->volume_fd, part, &warning, err)) < 0)
         return rc;
     add_warning(r, &warning);
@@ -394,6 +427,23 @@ static const struct action {
     {"restore", restore, RESTIC_LANE_READ, CACHE_KEPT},
 };
 
+/* In the watchdog's child, whose descriptors are closed when it exits. */
+static int run_action(void *ctx, struct restic_watchdog *watchdog, struct err *err)
+{
+    struct run *r = ctx;
+    CLEANUP_BUF struct buf out;
+    buf_init(&out, MAX_RESULT_BYTES);
+    r->restic.watchdog = watchdog;
+    const int rc = r->action->run(r, err);
+    if (rc < 0)
+        return rc;
+    if (r->result.warning[0])
+        json_set_cstr(r->a, r->call->result, "warning", r->result.warning);
+    json_write(&out, r->call->result);
+    return out.failed || r->a->failed ? err_set(err, E_NOMEM, "out of memory")
+                                      : fd_write_all(r->result_fd, buf_str(&out), err);
+}
+
 static int perform(struct run *r, const struct action *action, struct err *err)
 {
     struct restic_sandbox *s = &r->sandbox;
@@ -405,17 +455,19 @@ static int perform(struct run *r, const struct action *action, struct err *err)
     int rc = find_program(r, err);
     if (rc < 0 || (rc = file_open_dir(r->data_fd, "volumes", &r->volumes.fd, err)) < 0 ||
         (rc = restic_lane_open(&r->lane, r->data_fd, action->lane, err)) < 0 ||
-        (rc = restic_lane_enter(&r->lane, action->cache != CACHE_UNUSED, err)) < 0)
+        (rc = restic_lane_enter(&r->lane, action->cache != CACHE_UNUSED, err)) < 0 ||
+        (rc = restic_lane_occupy(&r->lane, err)) < 0)
         return rc;
-    if ((s->exchange_fd = memfd_create("restic", MFD_CLOEXEC)) < 0)
+    if ((s->exchange_fd = memfd_create("restic", MFD_CLOEXEC)) < 0 ||
+        (r->result_fd = memfd_create("result", MFD_CLOEXEC)) < 0)
         return err_set_errno(err, "cannot create a file in memory");
     s->work_fd = r->lane.work_fd;
     s->lock_fd = r->lane.lock_fd;
-    if ((rc = action->run(r, err)) < 0)
+    r->action = action;
+    if ((rc = restic_watchdog_run(run_action, r, RESTIC_STUCK_S, err)) < 0 ||
+        (rc = operation_read_json(r->a, r->result_fd, &r->call->result, err)) < 0)
         return rc;
     r->keeps_cache = action->cache == CACHE_KEPT;
-    if (r->result.warning[0])
-        json_set_cstr(r->a, r->call->result, "warning", r->result.warning);
     return 0;
 }
 
@@ -442,7 +494,8 @@ int operation_restic(struct operation_call *call, struct err *err)
         .sandbox = {.exchange_fd = -1, .repository_fd = -1, .volume_fd = -1, .disk_fd = -1},
         .lane = RESTIC_LANE_CLOSED,
         .volumes = {.fd = -1, .path = arena_printf(call->arena, "%s/volumes", call->data_dir)},
-        .data_fd = -1};
+        .data_fd = -1,
+        .result_fd = -1};
     const int rc = file_open_dir(FILE_HERE, call->data_dir, &r.data_fd, err);
     if (rc < 0 || cstr_eq(text(&r, "action"), "stop"))
         return rc < 0 ? rc : stop(&r, err);

@@ -10,15 +10,21 @@
  *   backup   path, namespace, claim, volume, live, copiedSeconds, time, attempt, retry, force
  *                            -> snapshot, sizeBytes, addedBytes, warning, sameDisk
  *   commit   snapshots, time, retry, incomplete
- *   expire                   forgets what `keep` no longer needs, and frees its space
- *   verify   part, parts     -> damaged, warning. It reads that part of the data, from 1; parts 0:
+ *   expire   restoring       forgets what `keep` no longer needs, except for the snapshots that are
+ *                            keys of `restoring`, and frees unused space
+ *   verify   part, parts, stored
+ *                            -> damaged, warning. It reads that part of the data, from 1; parts 0:
  *                            none. Damage is no failure: the warning describes it, and what is lost
- *                            has left the index, so that a backup with `force` stores it again
- *   list     namespace, claim    -> points, as restic_points gives them
- * (lib/codec/restic_output.h); none if the target can be read and has no such repository restore
- * snapshot, namespace, claim, part, path, sizeBytes, make, encryption    -> warning stop     lane:
- * "read" or "write". Returns once that lane's step has failed and its processes have ended. It
- * misses one that is only just starting. It needs no other argument
+ *                            has left the index, so that a backup with `force` stores it again.
+ *                            A backup of `stored` that is gone (restic_backups_lost) is damage too
+ *   list     namespace, claim
+ *                            -> points, as restic_points gives them; none if the target can be read
+ *                            and has no such repository
+ *   restore  snapshot, namespace, claim, part, path, sizeBytes, make, encryption
+ *                            -> warning
+ *   stop     lane            "read" or "write". Returns once that lane's step has failed and its
+ *                            processes have ended or been killed. It misses one that is only just
+ *                            starting. It needs no other argument
  *
  * `list` and `restore` are the read lane, and the others the write lane. One step of each lane can
  * run at a time: -E_BUSY. A step that makes no progress for some minutes fails with -E_TIMEOUT and

@@ -4,11 +4,15 @@
  * The repository is opened first, so that no pod is frozen for a target that is away. The snapshots
  * are committed last, because a copy can be removed while restic reads it.
  */
+#include "lib/base/limits.h"
 #include "lib/port/crypto.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/volumes/volume_jobs_int.h"
 
-enum { ATTEMPT_BYTES = 8 };
+enum {
+    ATTEMPT_BYTES = 8,
+    MAX_STORED_BACKUPS = 2500, /* with the longest names, these fit into a step's arguments */
+};
 
 static const char *expiry_warning(struct volume_job *j, const struct operation_result *r)
 {
@@ -158,15 +162,42 @@ static void verified(void *ctx, const struct operation_result *r)
         succeed(j, json_path_cstr(r->body, "warning"));
 }
 
+/* The last backup of each of the Backup's claims on this node, as their jobs have reported it. */
+static void put_stored(struct volume_job *j)
+{
+    struct json *stored = json_array_at(&j->arena, j->arguments, "stored");
+    struct map_iter it;
+    void *value;
+    map_iter_init(&j->all->orders, &it);
+    while (json_count(stored) < MAX_STORED_BACKUPS &&
+           map_iter_next(&j->all->orders, &it, NULL, &value)) {
+        const struct volume_order *order = value;
+        CLEANUP_ARENA struct arena scratch;
+        arena_init(&scratch, LIMIT_REQUEST_ARENA);
+        const struct json *job =
+            order->type == VOLUME_JOB_BACKUP ? object_read(order->object, &scratch) : NULL;
+        j->arena.failed |= scratch.failed;
+        if (!json_path(job, "status.time") ||
+            !json_equal(json_path(job, "spec.cluster"), json_get(j->arguments, "cluster")) ||
+            !json_equal(json_path(job, "spec.backupName"), json_get(j->arguments, "backup")))
+            continue;
+        struct json *entry =
+            json_append(&j->arena, stored, json_clone(&j->arena, json_path(job, "spec.claim")));
+        json_set_str(&j->arena, entry, "time", json_path_str(job, "status.time"));
+    }
+}
+
 static void expired(void *ctx, const struct operation_result *r)
 {
     struct volume_job *j = ctx;
     if (r->rc < 0)
         err_set(&j->failure, -r->rc, "%s", expiry_warning(j, r));
-    if (r->rc == -E_BUSY)
+    if (r->rc == -E_BUSY) {
         volume_job_fail(j, r->rc, "");
-    else
-        volume_job_step(j, "verify", verified);
+        return;
+    }
+    put_stored(j);
+    volume_job_step(j, "verify", verified);
 }
 
 static void opened_to_verify(void *ctx, const struct operation_result *r)

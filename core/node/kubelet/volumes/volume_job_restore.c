@@ -98,7 +98,7 @@ static void retry(void *ctx, int rc, const char *message)
 
 static void commit(struct volume_job *j)
 {
-    if (json_path_bool(j->point, "incomplete", false) && !json_get(j->results[0], "message"))
+    if (json_path_bool(j->point, "incomplete", false))
         add_warning(j, "some files were unreadable during that backup, and are missing: an "
                        "earlier backup may have them");
     j->replacing = true;

@@ -385,6 +385,33 @@ static void an_interrupted_forget_changes_no_point_and_leaves_nothing_for_good(v
     }
 }
 
+static bool is_lost(struct repository *r, const char *claim, int run)
+{
+    struct arena *a = &r->arena;
+    struct json *job = job_of(r, &(struct attempt){0});
+    struct json *stored = json_append(a, json_array_at(a, job, "stored"), json_new(a, JSON_OBJECT));
+    json_set_cstr(a, stored, "namespace", "shop");
+    json_set_cstr(a, stored, "name", claim);
+    json_set_cstr(a, stored, "time", time_of(r, run));
+    return json_count(restic_backups_lost(a, r->snapshots, job)) > 0;
+}
+
+static void only_an_own_point_that_is_as_new_stands_for_a_backup(void **state)
+{
+    REPOSITORY(r);
+    (void)state;
+    attempt(&r, (struct attempt){.claims = "a", .run = 1});
+    attempt(&r, (struct attempt){.claims = "ab", .run = 3, .steps = 1});
+    attempt(&r, (struct attempt){.claims = "a", .run = 4, .cluster = "copy"});
+    attempt(&r, (struct attempt){.claims = "a", .run = 4, .backup = "weekly"});
+    attempt(&r, (struct attempt){.claims = "a", .run = 4, .steps = NEVER});
+    assert_false(is_lost(&r, "a", 2));
+    assert_false(is_lost(&r, "a", 3));
+    assert_false(is_lost(&r, "b", 3));
+    assert_true(is_lost(&r, "a", 4));
+    assert_true(is_lost(&r, "c", 1));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -393,6 +420,7 @@ int main(void)
         cmocka_unit_test(release_0_4_0_takes_no_unfinished_snapshot_for_a_backup),
         cmocka_unit_test(the_volumes_of_a_pod_choose_one_attempt),
         cmocka_unit_test(an_unfinished_snapshot_of_0_4_0_is_not_guessed_into_a_run),
+        cmocka_unit_test(only_an_own_point_that_is_as_new_stands_for_a_backup),
         cmocka_unit_test(an_id_leads_only_to_the_same_files),
         cmocka_unit_test(only_its_own_old_and_uncommitted_snapshots_expire),
         cmocka_unit_test(a_former_volume_and_the_last_complete_point_stay),
