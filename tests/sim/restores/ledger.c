@@ -272,6 +272,25 @@ static bool also_has(const struct restic_record *one, const char *claim)
     return false;
 }
 
+/* A claim that was restored by itself has the data of an earlier backup, and is known by that. */
+static bool has_data_of(const struct restic_record *one, const struct restic_record *other)
+{
+    EACH_RECORD (r)
+        if (r->attempt == one->attempt && cstr_eq(r->claim, other->claim) &&
+            cstr_eq(r->rows, other->rows))
+            return true;
+    return false;
+}
+
+static bool are_of_one_attempt(const struct restic_record *a, const struct restic_record *b)
+{
+    EACH_RECORD (r)
+        if (is_committed(r) && cstr_eq(r->claim, a->claim) && cstr_eq(r->rows, a->rows) &&
+            has_data_of(r, b))
+            return true;
+    return false;
+}
+
 /* Volumes are copied together only while a pod has both. */
 static bool shared_a_pod(const struct restic_record *r)
 {
@@ -282,7 +301,7 @@ static bool shared_a_pod(const struct restic_record *r)
 void ledger_check_moment(const struct restic_record *a, const struct restic_record *b)
 {
     const struct restic_record *newer = a->read_s > b->read_s ? a : b, *older = newer == a ? b : a;
-    if (a->attempt == b->attempt || cstr_eq(site_moment_of(a->rows), site_moment_of(b->rows)))
+    if (are_of_one_attempt(a, b) || cstr_eq(site_moment_of(a->rows), site_moment_of(b->rows)))
         return;
     const bool has_both = also_has(newer, older->claim) && !newer->attempt->forgotten;
     if (has_both || (is_same_run(a, b) && (also_has(older, newer->claim) || shared_a_pod(older))))
