@@ -2,12 +2,13 @@
  * another controller. See load_balancer_int.h. */
 
 #include "controlplane/controllers/services/load_balancer_int.h"
+#include "kube/client/plan_outcome.h"
 #include "kube/machine_api/route_set.h"
 #include "lib/base/limits.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/condition.h"
 
-enum { KEY_BYTES = 512 };
+enum { KEY_BYTES = 512, OFFER_AGAIN_MS = 500 };
 
 static bool wants_address(const struct json *service)
 {
@@ -105,9 +106,19 @@ static void wake_blocked(struct balancers *u)
     }
 }
 
-/* A key comes again only when its last write shows in the cache, or has failed. */
-static void withdraw_promises(struct balancers *u, const char *key)
+/* Not at once, or a Service whose write keeps failing would skip its backoff. */
+static bool enqueue_soon(void *unit, struct object *o)
 {
+    char key[KEY_BYTES];
+    if (str_format(key, sizeof key, "%s/%s", o->namespace, o->name))
+        controller_enqueue_after(((struct ctl_unit *)unit)->controller, key, OFFER_AGAIN_MS);
+    return true;
+}
+
+/* When the key's last write shows in the cache, or has failed. */
+static void withdraw_promises(void *ctx, const char *key)
+{
+    struct balancers *u = ctx;
     bool any = false, broken = false;
     char text[NET_ADDR_TEXT];
     struct map_iter it;
@@ -124,7 +135,7 @@ static void withdraw_promises(struct balancers *u, const char *key)
     if (any)
         wake_blocked(u);
     if (broken && cache_count(u->pools))
-        balancer_enqueue(u, LB_WAITING);
+        cache_index_each(u->services, LB_INDEX, LB_WAITING, enqueue_soon, u);
 }
 
 static void make_promises(struct balancer_job *j)
@@ -226,6 +237,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
         decide(&j);
     if (!a->failed && !j.blocked && !json_equal(j.status, json_get(j.service, "status"))) {
         make_promises(&j);
+        plan_on_failure(p, withdraw_promises);
         json_set(a, j.service, "status", j.status);
         const char *path = client_path(a, NULL, "v1", namespace, "services", name, "status");
         if (!a->failed)

@@ -152,6 +152,34 @@ static void large_services_with_the_same_sharing_key_stop_no_other(void **state)
     expect_written("\"ip\":\"192.0.2.3\"", true);
 }
 
+#define REFUSED_STATUS "/api/v1/namespaces/b/services/t/status"
+
+/* Refuses each write of the Service b/t for a second. Returns their number. */
+static int refuse_writes(void)
+{
+    int count = 0;
+    for (int i = 0; i < 100; i++) {
+        struct script_call *c = unit_write(&f, "PUT", REFUSED_STATUS);
+        if (c)
+            script_answer(c, 403, "{\"kind\":\"Status\",\"code\":403,\"message\":\"denied\"}");
+        count += c != NULL;
+        unit_pass(&f, 10);
+    }
+    return count;
+}
+
+static void a_service_whose_status_is_refused_holds_up_no_other(void **state)
+{
+    (void)state;
+    start(POOL("192.0.2.3-192.0.2.3"),
+          "{" META("t", ",\"namespace\":\"b\"" SHARING) "," BALANCER "}");
+    assert_in_range(refuse_writes(), 1, 12);
+    unit_event(&f, SERVICES, "ADDED",
+               "{" META("s", ",\"namespace\":\"a\"" SHARING) "," BALANCER "}");
+    refuse_writes();
+    expect_written("\"ip\":\"192.0.2.3\"", true);
+}
+
 #define T(f) cmocka_unit_test_teardown(f, stop)
 int main(void)
 {
@@ -162,6 +190,7 @@ int main(void)
         T(other_services_addresses_are_skipped),
         T(an_external_ip_cannot_be_requested),
         T(large_services_with_the_same_sharing_key_stop_no_other),
+        T(a_service_whose_status_is_refused_holds_up_no_other),
         T(the_virtual_ip_cannot_be_requested),
         T(a_requested_node_serves_the_service_itself),
         T(an_address_that_a_node_gets_later_is_kept_and_reported),
