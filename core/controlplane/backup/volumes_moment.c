@@ -72,7 +72,9 @@ static bool is_preferred(const struct json *choice, const struct json *to)
         return distance_of(choice) < distance_of(to);
     if (compare_at(choice, to, "point.time") != 0)
         return compare_at(choice, to, "point.time") > 0;
+    /* An old point does not name its claims, so it can seem smaller than its own attempt. */
     return compare_at(choice, to, "point.backupName") == 0 &&
+           (json_path(to, "point.claims") || compare_at(choice, to, "point.readTime") != 0) &&
            json_count(json_path(choice, "point.claims")) >
                json_count(json_path(to, "point.claims"));
 }
