@@ -293,6 +293,11 @@ struct host_findings *node_host_findings(const struct node *n)
     return &node_private(n)->host;
 }
 
+struct list *node_failures(const struct node *n)
+{
+    return &node_private(n)->failures;
+}
+
 static void on_tick(void *ctx)
 {
     struct node *n = ctx;

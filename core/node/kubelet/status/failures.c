@@ -2,7 +2,7 @@
 #include "node/kubelet/status/failures.h"
 
 #include "lib/loop/failure_reporter.h"
-#include "node/kubelet/node_int.h"
+#include "node/kubelet/context.h"
 #include "node/kubelet/status/register.h"
 
 struct failure {
@@ -14,7 +14,7 @@ struct failure {
 static struct failure *find(const struct node *n, const char *id)
 {
     struct failure *f;
-    LIST_EACH (f, &node_private(n)->failures, link)
+    LIST_EACH (f, node_failures(n), link)
         if (cstr_eq(f->id, id))
             return f;
     return NULL;
@@ -27,7 +27,7 @@ static struct failure *add(struct node *n, const char *id)
     if (!f)
         return NULL;
     memcpy(f->id, id, size);
-    list_push_back(&node_private(n)->failures, &f->link);
+    list_push_back(node_failures(n), &f->link);
     return f;
 }
 
@@ -56,7 +56,7 @@ static void report(void *ctx, const char *id, bool namespaced, const char *messa
 
 void node_failures_init(struct node *n)
 {
-    list_init(&node_private(n)->failures);
+    list_init(node_failures(n));
     *loop_failure_reporter(n->loop) = (struct failure_reporter){report, n};
 }
 
@@ -64,7 +64,7 @@ void node_failures_done(struct node *n)
 {
     struct failure *f, *next;
     *loop_failure_reporter(n->loop) = (struct failure_reporter){0};
-    LIST_EACH_SAFE (f, next, &node_private(n)->failures, link)
+    LIST_EACH_SAFE (f, next, node_failures(n), link)
         failure_free(f);
 }
 
@@ -72,7 +72,7 @@ const char *node_failures_message(const struct node *n, struct arena *a)
 {
     const char *all = NULL;
     const struct failure *f;
-    LIST_EACH (f, &node_private(n)->failures, link)
+    LIST_EACH (f, node_failures(n), link)
         if (f->message)
             all = all ? arena_printf(a, "%s; %s", all, f->message) : f->message;
     return all;

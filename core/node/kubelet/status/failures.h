@@ -7,6 +7,7 @@
 
 #include "node/kubelet/types.h"
 
+struct list *node_failures(const struct node *n); /* in node.c */
 void node_failures_init(struct node *n);
 void node_failures_done(struct node *n); /* before the registration is freed */
 /* All messages, the oldest first; NULL if there is none. */
