@@ -142,10 +142,14 @@ struct json *volume_entry_new(struct arena *a, const struct volume_view *view,
         if (c->reason)
             json_set_cstr(a, entry, "reason", c->reason);
     }
-    /* Its first backup may be unreported, or be the predecessor's from after the restored file. */
+    /* Its first backup on a node may be unreported, or be the predecessor's from after the restored
+     * file. */
     if ((json_get(c->entry, "dueTime") || view->is_inherited) && !json_get(entry, "dueTime") &&
         !json_get(entry, "time"))
         remember_node(a, entry, STR(""));
+    const struct str node = volume_pass_node_of(c->volume);
+    if (view->is_inherited && node.n && !str_eq(node, json_path_str(entry, "node")))
+        add_former_node(a, entry, json_array_at(a, entry, "formerNodes"), node);
     return c->selected || json_get(entry, "time") || json_get(entry, "formerNodes") ? entry : NULL;
 }
 

@@ -93,6 +93,8 @@ static void delete_jobs(void *ctx)
         JSON_EACH (job, jobs)
             if (str_is(json_path_str(job, "status.phase"), "Running") && sim_below(2))
                 chosen = job;
+        if (str_is(json_path_str(chosen, "spec.type"), "Check"))
+            continue; /* its deletion declines the restore */
         note_fault();
         owner_delete_object(sim_text(JOBS "/%s", name_of(chosen)), chosen);
         note_fault();
