@@ -148,7 +148,7 @@ static const char *pem_rule(struct str value)
 struct annotation {
     const char *key; /* NULL ends a list */
     const char *(*rule)(struct str value);
-    bool is_harmless; /* the object has always worked with a bad value, which only gets a warning */
+    bool is_harmless; /* the object can work with a bad value, which only gets a warning */
 };
 
 static const struct annotation of_any_kind[] = {{OWN "trial-exempt", boolean_rule, true}, {0}};
@@ -177,10 +177,10 @@ static const struct annotation of_namespace[] = {{SWITCH_CLASSLESS_INGRESS, swit
                                                  {0}};
 /* IngressClass and GatewayClass */
 static const struct annotation of_class[] = {
-    {INGRESS_ANNOTATION "http-port", port_rule, false},
-    {INGRESS_ANNOTATION "https-port", port_rule, false},
-    {INGRESS_ANNOTATION "load-balancer-class", names_qualified, false},
-    {INGRESS_ANNOTATION "service-annotations", annotations_rule, false},
+    {INGRESS_ANNOTATION "http-port", port_rule, true},
+    {INGRESS_ANNOTATION "https-port", port_rule, true},
+    {INGRESS_ANNOTATION "load-balancer-class", names_qualified, true},
+    {INGRESS_ANNOTATION "service-annotations", annotations_rule, true},
     {INGRESS_ANNOTATION "metrics-port", port_rule, true},
     {INGRESS_ANNOTATION "metrics-from", ranges_rule, true},
     {INGRESS_ANNOTATION "proxy-protocol-from", ranges_rule, true},
@@ -194,7 +194,7 @@ static const struct annotation of_class[] = {
     {INGRESS_ANNOTATION "acme-trust", pem_rule, true},
     {0}};
 static const struct annotation of_ingress_class[] = {
-    {INGRESS_ANNOTATION "address", addresses_rule, false}, {0}};
+    {INGRESS_ANNOTATION "address", addresses_rule, true}, {0}};
 static const struct annotation of_gateway[] = {{INGRESS_ANNOTATION "address", placement_rule, true},
                                                {0}};
 

@@ -52,12 +52,6 @@ static void bad_values_are_refused(void **state)
         ROW(CORE "pods", POD, OWN "networks", "a,b,c,d,", "a,b,c,d,e"),
         ROW(CORE "services", SERVICE, OWN "address-pool", "lan", "no pool"),
         ROW("/api/v1/nodes", PLAIN, OWN "tunnel", "wireguard", "wg"),
-        ROW(CLASSES, CLASS, ROUTES "http-port", "0", "65536"),
-        ROW(CLASSES, CLASS, ROUTES "https-port", "8443", "https"),
-        ROW(CLASSES, CLASS, ROUTES "address", "192.0.2.1, 2001:db8::1,", "192.0.2.1,nodes"),
-        ROW(CLASSES, CLASS, ROUTES "address", "dedicated", "Dedicated"),
-        ROW(CLASSES, CLASS, ROUTES "load-balancer-class", "example.com/lb", "my lb"),
-        ROW(CLASSES, CLASS, ROUTES "service-annotations", "{}", "{\\\"a\\\":1}"),
         {SETS, SET(CLAIM(OWN "copy-mode", "live")), SET(CLAIM(OWN "copy-mode", "fast"))},
         {CORE "pods", SCRATCH("live"), SCRATCH("fast")},
     };
@@ -79,7 +73,6 @@ static void what_an_earlier_release_ran_is_accepted_with_a_warning(void **state)
         {CORE "services", SERVICE(OWN "metallb-annotations", "1")},
         {CORE "configmaps", PLAIN(OWN "trial-exempt", "True")},
         {"/api/v1/namespaces", PLAIN("keelson.dev/classless-ingress", "off")},
-        {CLASSES "?fieldManager=" RESTORE_MANAGER, CLASS(ROUTES "http-port", "off")},
         {CLAIMS "?fieldManager=" RESTORE_MANAGER, CLAIM(OWN "copy-mode", "fast")},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -92,6 +85,13 @@ static void what_an_earlier_release_ran_is_accepted_with_a_warning(void **state)
 static void a_bad_value_with_which_the_object_works_gets_a_warning(void **state)
 {
     static const char *const rows[][3] = {
+        ROW(CLASSES, CLASS, ROUTES "http-port", "0", "65536"),
+        ROW(CLASSES, CLASS, ROUTES "https-port", "8443", "off"),
+        ROW(CLASSES, CLASS, ROUTES "address", "192.0.2.1, 2001:db8::1,", "192.0.2.1,nodes"),
+        ROW(CLASSES, CLASS, ROUTES "address", "dedicated", "Dedicated"),
+        ROW(CLASSES, CLASS, ROUTES "load-balancer-class", "example.com/lb", "my lb"),
+        ROW(CLASSES, CLASS, ROUTES "service-annotations", "{}", "{\\\"a\\\":1}"),
+        ROW(GATEWAYS "gatewayclasses", GATEWAY_CLASS, ROUTES "https-port", "0", "off"),
         ROW(CLASSES, CLASS, ROUTES "trusted-proxies", "10.0.0.0/8, ::1,", "10.0.0.0/33"),
         ROW(CLASSES, CLASS, ROUTES "proxy-protocol-from", "10.0.0.1", "all"),
         ROW(CLASSES, CLASS, ROUTES "metrics-from", "0.0.0.0/0", "*"),
