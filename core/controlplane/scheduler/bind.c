@@ -59,7 +59,7 @@ static void finish(struct binding *g, int rc, const char *message)
         log_warn("pod %s/%s on %s: %s", g->pod.namespace, g->pod.name, g->node, message);
         give_back(g);
     }
-    b->done(b->ctx, &g->pod, g->node, rc == 0 ? NULL : message ? message : err_text(rc));
+    b->done(b->ctx, &g->pod, g->node, rc == 0 ? NULL : message ? message : err_text(rc), rc == SCHED_STILL_PENDING);
     binding_free(g);
 }
 

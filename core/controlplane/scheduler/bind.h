@@ -14,8 +14,9 @@ struct binder {
     struct sched_state *state;
     const struct extenders *extenders; /* one of them may bind in our place */
     struct list under_way;
-    /* The pod is bound (failure NULL) or comes back. node: its name. */
-    void (*done)(void *ctx, const struct sched_pod *pod, const char *node, const char *failure);
+    /* The pod is bound (failure NULL) or comes back. node: its name. is_pending: it comes back only because
+     * a pre_bind ended with SCHED_STILL_PENDING. */
+    void (*done)(void *ctx, const struct sched_pod *pod, const char *node, const char *failure, bool is_pending);
     void *ctx;
 };
 

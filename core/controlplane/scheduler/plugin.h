@@ -177,6 +177,8 @@ enum sched_verdict sched_error(struct sched_part *p, const char *text);
 void sched_narrow(struct sched_part *p, const struct str *names, size_t count, const char *reason);
 /* For a basis: the member of the pod at a path. */
 void sched_basis_member(const struct sched_part *p, const char *path, struct buf *key);
+/* In place of -E_*: another party has not finished yet, which is no problem in health. No API call returns it. */
+enum { SCHED_STILL_PENDING = -E__COUNT };
 /* Ends a pre_bind. rc 0, or -E_* with what went wrong: the pod comes back. */
 void sched_part_done(struct sched_part *p, int rc, const char *message);
 /* During a pre_bind: records a Normal event for the pod. */

@@ -265,7 +265,7 @@ static void fail(struct sched *s, struct sched_item *it, const char *message)
     sched_queue_failed(&s->queue, it);
 }
 
-static void on_bound(void *ctx, const struct sched_pod *pod, const char *node, const char *failure)
+static void on_bound(void *ctx, const struct sched_pod *pod, const char *node, const char *failure, bool is_pending)
 {
     struct sched *s = ctx;
     struct sched_item *it = sched_queue_find(&s->queue, pod->uid);
@@ -283,6 +283,8 @@ static void on_bound(void *ctx, const struct sched_pod *pod, const char *node, c
         sched_queue_event(&s->queue, &(struct sched_event){SCHED_POD_REMOVED, n, pod->class});
     if (it)
         fail(s, it, failure);
+    if (it && is_pending)
+        set_failure(s, it, NULL);
     wake(s);
 }
 

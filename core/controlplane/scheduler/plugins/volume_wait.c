@@ -97,7 +97,8 @@ static void end(struct volume_wait *w, int rc, const char *message)
 
 static void timed_out(void *ctx)
 {
-    end(ctx, -E_TIMEOUT, "timed out waiting for the condition");
+    struct volume_wait *w = ctx;
+    end(w, w->writing ? -E_TIMEOUT : SCHED_STILL_PENDING, "timed out waiting for the condition");
 }
 
 struct volume_wait *volume_wait_new(struct sched_part *p, const char *node)

@@ -41,6 +41,7 @@ static struct script s;
 static struct cache_set *caches;
 static struct sched *sched;
 static char problem[1024], problem_id[64];
+static int denial_status;
 
 static void keep(void *ctx, const char *id, bool namespaced, const char *message)
 {
@@ -116,7 +117,8 @@ static int pass_seconds(int seconds, const char *denied)
             if (!c->open || cstr_eq(c->method, "GET"))
                 continue;
             count += denies;
-            script_answer(c, denies ? 403 : 200, "{\"kind\":\"Status\",\"message\":\"no\"}");
+            script_answer(c, denies ? denial_status : 200,
+                          "{\"kind\":\"Status\",\"message\":\"no\"}");
         }
     }
     return count;
@@ -129,6 +131,7 @@ static int start(void **state)
     script_init(&s);
     *loop_failure_reporter(s.loop) = (struct failure_reporter){.report = keep};
     problem[0] = '\0';
+    denial_status = 403;
     assert_int_equal(cache_set_new(&s.client, &caches), 0);
     const struct sched_options o = {.client = &s.client, .caches = caches};
     assert_int_equal(sched_new(&o, &sched, NULL), 0);
@@ -232,6 +235,34 @@ static void large_claims_do_not_fill_a_node(void **state)
     assert_true(pass_seconds(12, "/binding") > 0);
 }
 
+static void begin_provisioning(void)
+{
+    list(STORAGE "storageclasses", "{'metadata':{'name':'slow'},'provisioner':'d','"
+                                   "volumeBindingMode':'WaitForFirstConsumer'}");
+    list(STORAGE "csinodes", "");
+    list("/api/v1/persistentvolumes", "");
+    list("/api/v1/persistentvolumeclaims",
+         "{'metadata':{'namespace':'x','name':'data','uid':'data','resourceVersion':'1',"
+         "'annotations':{'volume.kubernetes.io/selected-node':'a'}},"
+         "'spec':{'storageClassName':'slow'}}");
+    list("/api/v1/namespaces", "");
+    list(NODES, NODE("a"));
+    list(BUDGETS, "");
+    list(PODS, POD("x", "p", "'volumes':[" USES("data") "]"));
+    list(STORAGE "csidrivers", "");
+}
+
+static void a_failing_write_is_a_problem_but_slow_provisioning_is_not(void **state)
+{
+    (void)state;
+    begin_provisioning();
+    denial_status = 503;
+    assert_true(pass_seconds(45, "/data") > 0);
+    assert_non_null(strstr(problem, "on pods x/p: running PreBind plugin"));
+    pass_seconds(400, "nothing");
+    assert_string_equal(problem, "");
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, start, stop)
@@ -239,6 +270,7 @@ int main(void)
         TEST(a_denied_binding_is_a_problem_until_it_succeeds),
         TEST(a_denied_eviction_backs_off_and_is_a_problem_until_its_pod_goes),
         TEST(a_pod_that_waits_for_room_is_no_problem),
+        TEST(a_failing_write_is_a_problem_but_slow_provisioning_is_not),
         TEST(large_budgets_do_not_void_those_of_another_namespace),
         TEST(large_metadata_does_not_exhaust_a_budget),
         TEST(large_claims_do_not_fill_a_node),
