@@ -10,7 +10,7 @@
 #include "lib/port/deleted_volume_metadata.h"
 #include "node/kubelet/volumes/deleted_int.h"
 
-enum { CLEANUP_MS = 3600 * 1000 };
+enum { CLEANUP_FIRST_MS = 10 * 1000, CLEANUP_MAX_MS = 3600 * 1000 };
 
 /* ---- disks ---- */
 
@@ -199,6 +199,27 @@ void deleted_volumes_changed(struct deleted_volumes *d, const char *path)
 
 /* ---- space ---- */
 
+/* A listing only logs what it cannot finish, so the next measurement tells whether it failed. */
+static void follow_interrupted_work(struct deleted_disk *disk, int64_t count)
+{
+    const int64_t now_ms = loop_now_ms(disk->owner->node->loop);
+    if (count && disk->cleanup_tried)
+        failing_keys_add(&disk->owner->failing, disk->directory, "",
+                         "cannot finish an interrupted purge or restore of a volume; the node's "
+                         "log has the cause, and it tries again within an hour");
+    if (count > disk->purging_count) {
+        backoff_reset(&disk->cleanup_backoff);
+        disk->cleanup_ms = now_ms;
+    }
+    disk->purging_count = count;
+    disk->cleanup_tried = false;
+    if (count && now_ms >= disk->cleanup_ms) {
+        disk->must_list = true;
+        disk->cleanup_ms =
+            now_ms + backoff_next_exact(&disk->cleanup_backoff, CLEANUP_FIRST_MS, CLEANUP_MAX_MS);
+    }
+}
+
 void deleted_volumes_observe(struct deleted_volumes *d, const char *directory,
                              const struct disk_space *space)
 {
@@ -209,14 +230,9 @@ void deleted_volumes_observe(struct deleted_volumes *d, const char *directory,
         return;
     LIST_EACH (v, &disk->volumes, link)
         count++;
-    if (!disk->calling)
-        disk->has_remains = space->purging_count > 0;
     disk->known |= count == space->deleted_count;
     disk->must_list |= count != space->deleted_count;
-    if (space->purging_count && loop_now_ms(d->node->loop) >= disk->cleanup_ms) {
-        disk->must_list = true;
-        disk->cleanup_ms = loop_now_ms(d->node->loop) + CLEANUP_MS;
-    }
+    follow_interrupted_work(disk, space->purging_count);
     deleted_disk_proceed(disk);
 }
 

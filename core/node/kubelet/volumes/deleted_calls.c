@@ -212,6 +212,7 @@ static void called(void *ctx, const struct runtime_result *r, const struct runti
         disk->retry_ms = now_ms(disk) + RETRY_MS;
         disk->must_list = true;
     }
+    disk->cleanup_tried |= disk->action == DELETED_VOLUME_LIST && rc == 0 && disk->purging_count;
     if (disk->action != DELETED_VOLUME_SET_RECORD)
         volume_space_invalidate(d->node->volume_space);
     disk->calling = false;
@@ -295,11 +296,6 @@ void deleted_disk_proceed(struct deleted_disk *disk)
                 call_for(disk, v, by_priority[i]);
                 return;
             }
-    if (disk->has_remains) /* a listing only logs that it cannot remove them */
-        failing_keys_add(
-            &disk->owner->failing, disk->directory, "",
-            "cannot remove the rest of a purged volume (NAME" DELETED_VOLUME_PURGING_SUFFIX
-            "); the node's log has the cause, and it tries again every hour");
-    else
+    if (!disk->purging_count)
         failing_keys_remove(&disk->owner->failing, disk->directory);
 }

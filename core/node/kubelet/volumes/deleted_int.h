@@ -4,6 +4,7 @@
 
 #include "kube/client/failing_keys.h"
 #include "kube/client/node_writer.h"
+#include "lib/base/backoff.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/volumes/deleted.h"
 
@@ -43,9 +44,12 @@ struct deleted_disk {
     struct list volumes, requests;
     bool known; /* `volumes` is complete */
     bool must_list;
-    bool has_remains;   /* of a purge that has not finished */
-    int64_t retry_ms;   /* after a failure, only requests are served until then */
-    int64_t cleanup_ms; /* when interrupted purges may be tried again */
+    int64_t retry_ms; /* after a failure, only requests are served until then */
+    /* Interrupted purges and restores, which a listing finishes: */
+    int64_t purging_count; /* of the last measurement */
+    bool cleanup_tried;    /* a listing has ended since that counted some */
+    int64_t cleanup_ms;    /* when they may be tried again */
+    struct backoff cleanup_backoff;
     /* The call in progress: */
     bool calling;
     enum deleted_volume_action action;

@@ -415,7 +415,10 @@ static void deleted_volume(void *self, enum deleted_volume_action action, const 
                            runtime_streams_fn *done, void *ctx)
 {
     const char *error = of(self)->volume_error;
-    (void)action, (void)path, (void)record;
+    (void)path, (void)record;
+    of(self)->listings += action == DELETED_VOLUME_LIST;
+    if (action == DELETED_VOLUME_LIST && !error && of(self)->futile_listings-- <= 0)
+        of(self)->purging_count = 0;
     if (error)
         done(ctx, &(struct runtime_result){-E_IO, error}, NULL);
     else

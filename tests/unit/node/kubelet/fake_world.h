@@ -80,6 +80,7 @@ struct fake_runtime {
     const char *update_error;
     const char *volume_error; /* of removals, copies and actions on deleted volumes */
     int64_t deleted_count, purging_count; /* as disk_space reports them */
+    int listings, futile_listings; /* so far; how many more leave purging_count as it is */
     const struct fake_usage *usages;
     int64_t volume_bytes; /* that all local volumes hold */
     const char *const *pulled; /* images of 4 GiB whose names are their ids; NULL ends them */

@@ -97,18 +97,49 @@ static void a_purge_that_leaves_files_behind(void **state)
     (void)state;
     begin();
     w.rt.purging_count = 1;
-    expect_problem(20, NULL);
-    expect_problem(100, "on /disk/volumes: cannot remove the rest of a purged volume");
-    w.rt.purging_count = 0;
-    expect_problem(30, NULL);
+    w.rt.futile_listings = 100;
+    expect_problem(100, NULL);
+    expect_problem(100, "on /disk/volumes: cannot finish an interrupted purge or restore");
+    expect_problem(3 * 3600, "cannot finish");
+    assert_in_range(w.rt.listings, 10, 14);
+    w.rt.futile_listings = 0;
+    expect_problem(3630, NULL);
+}
+
+static void remains_that_a_listing_removes_are_no_problem(void **state)
+{
+    (void)state;
+    begin();
+    for (int i = 0; i < 8; i++) {
+        w.rt.purging_count = 1;
+        w.rt.futile_listings = i % 3;
+        expect_problem(60, NULL);
+        assert_int_equal(w.rt.purging_count, 0);
+    }
+}
+
+static void new_remains_do_not_wait_for_the_backoff_of_old_ones(void **state)
+{
+    (void)state;
+    begin();
+    w.rt.purging_count = 1;
+    w.rt.futile_listings = 100;
+    expect_problem(1500, "cannot finish");
+    w.rt.purging_count = 2;
+    w.rt.futile_listings = 1;
+    expect_problem(40, NULL);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        T(a_directory_that_cannot_be_removed), T(a_finalizer_that_cannot_be_removed),
-        T(a_clone_that_always_fails),          T(deleted_volumes_that_cannot_be_read),
+        T(a_directory_that_cannot_be_removed),
+        T(a_finalizer_that_cannot_be_removed),
+        T(a_clone_that_always_fails),
+        T(deleted_volumes_that_cannot_be_read),
         T(a_purge_that_leaves_files_behind),
+        T(remains_that_a_listing_removes_are_no_problem),
+        T(new_remains_do_not_wait_for_the_backoff_of_old_ones),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
