@@ -78,6 +78,17 @@ bool args_parse_all(int argc, char **argv, const struct args *args)
     return !status;
 }
 
+bool args_refuse_empty(const struct args *args)
+{
+    for (const struct args_option *o = args->options; o && o->name; o++)
+        if (*o->ret_value && !**o->ret_value)
+            return !args_error("%s is empty: give a value, or omit it", o->name);
+    for (size_t i = 0; i < args->max_words; i++)
+        if (args->ret_words[i] && !args->ret_words[i][0])
+            return !args_error("an argument is empty");
+    return true;
+}
+
 bool args_parse(int argc, char **argv, const struct args_option *options, const char **ret_word)
 {
     const struct args args = {.options = options, .ret_words = ret_word, .max_words = !!ret_word};

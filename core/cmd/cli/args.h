@@ -27,6 +27,9 @@ struct args {
 
 /* False after a message. argv[0] is the first word or option; "--" ends the options. */
 bool args_parse_all(int argc, char **argv, const struct args *args);
+/* After args_parse_all: an empty word, or value of one of `options`, is often an unset variable of
+ * a script. False after a message. */
+bool args_refuse_empty(const struct args *args);
 /* For a command without switches. ret_word: the one word allowed, or NULL when none is. */
 bool args_parse(int argc, char **argv, const struct args_option *options, const char **ret_word);
 /* A duration such as 90s or 1h30m. text NULL: *ret_ms keeps its value. False after a message. */

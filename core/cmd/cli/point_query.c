@@ -2,6 +2,7 @@
 #include "cmd/cli/point_query.h"
 
 #include "cmd/cli/node.h"
+#include "kube/volume/restore_point.h"
 #include "kube/volume/volume_job.h"
 
 enum {
@@ -194,6 +195,29 @@ int point_queries_run(struct session *s, struct point_query *const *queries, siz
         queries[i]->job = NULL;
     }
     return session_wait(s, 0, check_finished, &run, err);
+}
+
+void point_query_warn(const struct point_query *q, const struct json *backup,
+                      const struct json *entry, const char *indent, FILE *to)
+{
+    const struct json *status = json_get(q->job, "status");
+    const char *name = json_path_cstr(backup, "metadata.name");
+    if (str_is(json_path_str(status, "reason"), RESTORE_POINT_OLDER))
+        terminal_line(to,
+                      "%sWarning: a later backup that %s has made is missing or unreadable, so the "
+                      "run %s is older than expected (" RESTORE_POINT_OLDER ").",
+                      indent, name, json_path_cstr(status, "point.time"));
+    if (json_get(status, "point") && json_path_str(status, "message").n)
+        terminal_line(to, "%sWarning: in the Backup %s, %s.", indent, name,
+                      json_path_cstr(status, "message"));
+    if (!json_get(entry, "time") && !json_get(entry, "formerNodes") &&
+        !json_path(q->spec, "source.node") &&
+        !json_path_bool(backup, "status.volumes.truncated", false))
+        terminal_line(to,
+                      "%sWarning: the Backup %s has no record of a backup of that claim, so only "
+                      "the repository of %s was read. If another node has had the claim, name it "
+                      "with --source-node.",
+                      indent, name, json_path_cstr(q->job, "spec.nodeName"));
 }
 
 enum point_origin point_query_origin(const struct point_query *q, const struct json *backup,

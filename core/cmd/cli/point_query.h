@@ -42,6 +42,12 @@ enum point_origin { POINT_OF_THIS_CLUSTER, POINT_OF_PREDECESSOR, POINT_OF_OTHER_
 enum point_origin point_query_origin(const struct point_query *q, const struct json *backup,
                                      const struct json *point);
 
+/* Of a query that has succeeded: why a point may be missing from its result. backup: the one that
+ * it has named. entry: that of the source claim in its status, or NULL. Each line begins with
+ * indent. */
+void point_query_warn(const struct point_query *q, const struct json *backup,
+                      const struct json *entry, const char *indent, FILE *to);
+
 enum { POINT_SHORT_ID_DIGITS = 8 }; /* as restic prints a snapshot, and enough to select it */
 
 #endif

@@ -4,6 +4,7 @@
 #include "cmd/cli/commands.h"
 #include "cmd/cli/point_query.h"
 #include "cmd/cli/repair.h"
+#include "kube/volume/volume_backup.h"
 
 struct points {
     const char *words[1]; /* the claim */
@@ -129,6 +130,21 @@ static void report_no_points(struct session *s, const struct points *p)
     volume_mention_deleted(s, p->ns, p->words[0]);
 }
 
+/* found: by all Backups. One that has nothing to do with the claim is mentioned only if that is 0.
+ */
+static void warn_of_source(const struct points *p, const struct source *from, size_t found)
+{
+    const struct json *status = json_get(from->query.job, "status");
+    const struct json *entry =
+        volume_backup_entry(from->backup, str_of(p->ns), str_of(p->words[0]));
+    if (json_get(status, "point") || !found)
+        point_query_warn(&from->query, from->backup, entry, "", stderr);
+    if (!json_get(status, "point") && json_get(entry, "time"))
+        terminal_line(stderr, "Warning: %s has backed the claim up at %s, but: %s.",
+                      json_path_cstr(from->backup, "metadata.name"), json_path_cstr(entry, "time"),
+                      json_path_cstr(status, "message"));
+}
+
 /* Says what the table lacks. */
 static int report_gaps(struct session *s, const struct points *p, struct err *err)
 {
@@ -146,6 +162,9 @@ static int report_gaps(struct session *s, const struct points *p, struct err *er
             terminal_line(stderr, "%lld older points of %s are not shown. --time restores them.",
                           omitted, name);
     }
+    for (size_t i = 0; i < p->count; i++)
+        if (p->sources[i].query.state == POINT_QUERY_SUCCEEDED)
+            warn_of_source(p, &p->sources[i], found);
     if (failed)
         return err_set(err, E_IO, "%zu of %zu Backups were not listed", failed, p->count);
     if (!found)
@@ -162,7 +181,7 @@ int volume_points_main(int argc, char **argv)
     struct args args = {.options = options, .ret_words = p.words, .max_words = 1};
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args))
+    if (!session_parse(&s, argc, argv, &args) || !args_refuse_empty(&args))
         return 2;
     if (!p.words[0])
         return args_error("volume points requires a CLAIM");

@@ -11,6 +11,7 @@ enum {
     NEIGHBORS_EACH_WAY = 32,
     GROUP_COPIES = 32, /* of RESTORE_GROUP_SNAPSHOTS, since the owner may delete a VolumeRestore */
     GROUP_ID_DIGITS = 16,
+    LEFT_OUT_MAX = 32,
 };
 
 /* An older server would drop spec.snapshot, and restore the newest backup. */
@@ -59,12 +60,23 @@ static void list_group(const struct restore *r, const struct target *of, struct 
         return;
     for (const struct target *t = r->targets; t; t = t->next) {
         const char *id = json_path_cstr(t->query.job, "status.point.snapshot");
+        const char *reason = json_path_cstr(t->query.job, "status.reason");
         if (t->group == of->group && t->state == TARGET_RESOLVED && id[0])
-            buf_printf(out, "%s%s=%.*s", buf_len(out) ? " " : "", t->name, GROUP_ID_DIGITS, id);
+            buf_printf(out, "%s%s=%.*s%s%s", buf_len(out) ? " " : "", t->name, GROUP_ID_DIGITS, id,
+                       reason[0] ? ":" : "", reason);
     }
 }
 
-/* It names the point that was shown, so no later backup takes its place. */
+static void list_left_out(const struct restore *r, struct buf *out)
+{
+    size_t count = 0;
+    for (const struct target *t = r->targets; t && !r->undo; t = t->next)
+        if (t->state == TARGET_FAILED && count++ < LEFT_OUT_MAX)
+            buf_printf(out, "%s%s/%s", buf_len(out) ? " " : "", t->ns, t->name);
+}
+
+/* It names the point that was shown, so no later backup takes its place. An ID alone would pass for
+ * the owner's choice, so it has the point's reason too. */
 static int create_restore(struct session *s, const struct restore *r, const struct target *t,
                           struct err *err)
 {
@@ -75,19 +87,24 @@ static int create_restore(struct session *s, const struct restore *r, const stru
     CLEANUP_BUF struct buf requested = {0};
     CLEANUP_BUF struct buf neighbors = {0};
     CLEANUP_BUF struct buf group = {0};
+    CLEANUP_BUF struct buf left_out = {0};
+    buf_init(&left_out, LIMIT_BODY_BYTES);
     buf_init(&requested, LIMIT_BODY_BYTES);
     buf_init(&neighbors, LIMIT_BODY_BYTES);
     buf_init(&group, LIMIT_BODY_BYTES);
     list_neighbors(r, t, &neighbors);
     list_group(r, t, &group);
+    list_left_out(r, &left_out);
     json_write(&requested, r->spec);
-    if (requested.failed || neighbors.failed || group.failed)
+    if (requested.failed || neighbors.failed || group.failed || left_out.failed)
         return err_set(err, E_NOMEM, "out of memory");
     if (point) {
         json_remove(spec, "time");
         json_set_str(a, spec, "snapshot", json_path_str(point, "snapshot"));
         json_set_path(a, spec, "source.node", json_new_str(a, json_path_str(point, "node")));
     }
+    if (json_path_str(t->query.job, "status.reason").n)
+        json_set_str(a, spec, "reason", json_path_str(t->query.job, "status.reason"));
     json_set_str(a, annotations, RESTORE_REQUESTED_SPEC, buf_str(&requested));
     if (r->set)
         json_set_cstr(a, annotations, RESTORE_SET, r->set);
@@ -95,6 +112,8 @@ static int create_restore(struct session *s, const struct restore *r, const stru
         json_set_str(a, annotations, RESTORE_NEIGHBORS, buf_str(&neighbors));
     if (buf_len(&group))
         json_set_str(a, annotations, RESTORE_GROUP_SNAPSHOTS, buf_str(&group));
+    if (buf_len(&left_out))
+        json_set_str(a, annotations, RESTORE_LEFT_OUT, buf_str(&left_out));
     return volume_restore_create(&api, t->ns, t->name, spec, annotations, err);
 }
 
@@ -197,6 +216,8 @@ static int restore_one(struct session *s, struct restore *r, struct err *err)
     struct target *t = r->targets;
     struct err ignored = {0};
     int rc = 0;
+    if (!r->undo && json_path_bool(t->query.job, "status.missing", false))
+        point_query_warn(&t->query, r->backup, restore_entry(s->arena, r, t), "", stderr);
     if (t->state == TARGET_FAILED)
         return err_set(err, E_GONE, "%s/%s: %s", t->ns, t->name, t->why);
     restore_show(s, r, r->dry_run ? stdout : stderr);
@@ -222,6 +243,7 @@ static int restore_one(struct session *s, struct restore *r, struct err *err)
 
 static int run_all(struct session *s, const struct restore *r, struct err *err)
 {
+    const bool is_partial = !r->undo && count_in(r, TARGET_FAILED);
     int rc = 0;
     for (const struct target *t = r->targets; t && rc == 0; t = t->next)
         if (is_new(t))
@@ -234,6 +256,11 @@ static int run_all(struct session *s, const struct restore *r, struct err *err)
             terminal_line(stderr, "%s", why.text);
     }
     restore_show_undo(s, r);
+    if (is_partial)
+        terminal_line(stderr,
+                      "Until a day after %s, the same command restores only the claims that are "
+                      "left, as of that time.",
+                      r->set);
     return 0;
 }
 
@@ -307,8 +334,8 @@ static int check_flags(const struct restore *r)
         return args_error("volume restore requires --from BACKUP, and either a CLAIM or --all");
     if (r->all && (r->path || r->source || creates))
         return args_error("--all restores whole volumes into their existing claims");
-    if (r->path && !r->path[0])
-        return args_error("--path is empty: omit it to restore the whole volume");
+    if (r->source && (r->source[0] == '/' || str_ends(str_of(r->source), STR("/"))))
+        return args_error("--source must be CLAIM or NAMESPACE/CLAIM, and neither may be empty");
     if (r->snapshot && (r->all || r->time))
         return args_error("--snapshot names one claim's backup, so it excludes --all and --time");
     if (r->snapshot && strlen(r->snapshot) < POINT_SHORT_ID_DIGITS)
@@ -339,7 +366,7 @@ int volume_restore_main(int argc, char **argv)
         .options = options, .switches = switches, .ret_words = r.words, .max_words = 1};
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args) || check_flags(&r))
+    if (!session_parse(&s, argc, argv, &args) || !args_refuse_empty(&args) || check_flags(&r))
         return 2;
     int rc = session_open(&s, &err);
     if (rc == 0 && (rc = describe(s.arena, &r, &err)) == 0)

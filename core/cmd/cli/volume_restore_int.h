@@ -21,9 +21,13 @@
 /* The claims of that --all that are listed near this one, as NAMESPACE/NAME with spaces between. By
  * them, an undo notices a claim that has lost its VolumeRestore. */
 #define RESTORE_NEIGHBORS "machine.keelson.dev/restore-neighbors"
-/* The snapshots to which that --all has resolved the claims of this one's group, as NAME=ID with
- * spaces between. A resumed --all takes them for the claims that it had not begun. */
+/* The snapshots to which that --all has resolved the claims of this one's group, as NAME=ID or
+ * NAME=ID:REASON with spaces between. A resumed --all takes them for the claims that it had not
+ * begun. */
 #define RESTORE_GROUP_SNAPSHOTS "machine.keelson.dev/restore-group-snapshots"
+/* The first claims that this --all could not begin, in the form of RESTORE_NEIGHBORS. For a day,
+ * the same command resumes it while one of them has had no restore since. */
+#define RESTORE_LEFT_OUT "machine.keelson.dev/restore-left-out"
 
 enum target_state {
     TARGET_OPEN,      /* not resolved yet */
@@ -42,6 +46,7 @@ struct target {
     enum target_state state;
     const char *why;     /* of UNKNOWN, FAILED and NO_BACKUP */
     struct str snapshot; /* to which the resumed --all has resolved it, or "" */
+    struct str reason;   /* of that snapshot, or "" */
     struct point_query query;
     const struct target *group; /* the first of the claims that may share a pod with it, or NULL */
     struct str newest_run;      /* of the points of the claims that may share a pod with it */

@@ -188,6 +188,8 @@ static const struct json *spec_to_query(struct arena *a, const struct restore *r
     if (t->snapshot.n) {
         json_remove(spec, "time");
         json_set_str(a, spec, "snapshot", t->snapshot);
+        if (t->reason.n)
+            json_set_str(a, spec, "reason", t->reason);
     } else if (r->set && !r->undo && !r->time) {
         json_set_cstr(a, spec, "time", r->set);
     }

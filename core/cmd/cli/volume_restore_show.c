@@ -38,12 +38,13 @@ void restore_show_damage(const struct restore *r, const struct target *t, FILE *
                           node);
 }
 
-static void show_restore(const struct restore *r, const struct target *t, FILE *to)
+static void show_restore(struct arena *a, const struct restore *r, const struct target *t, FILE *to)
 {
     const struct json *status = json_get(t->query.job, "status");
     const struct json *point = json_get(status, "point");
     const enum point_origin origin = point_query_origin(&t->query, r->backup, point);
     show_point(r, t, point, to);
+    point_query_warn(&t->query, r->backup, restore_entry(a, r, t), "  ", to);
     restore_show_damage(r, t, to);
     if (origin == POINT_OF_PREDECESSOR)
         terminal_line(to, "  It was made by a cluster that this one was restored from.");
@@ -130,18 +131,18 @@ static void show_target(struct arena *a, const struct restore *r, const struct t
     if (t->state == TARGET_RESOLVED && r->undo)
         show_undo(t, to);
     else if (t->state == TARGET_RESOLVED)
-        show_restore(r, t, to);
+        show_restore(a, r, t, to);
     else if (t->state == TARGET_RESUMED)
         show_resumed(r, t, to);
     else if (t->state == TARGET_UNKNOWN)
         show_unknown(a, r, t, to);
     else if (t->state == TARGET_DONE)
-        terminal_line(to, "%s/%s: an earlier run of this command has finished it.", t->ns, t->name);
+        terminal_line(to, "%s/%s: an earlier run of this command has finished it.%s", t->ns,
+                      t->name, r->undo ? "" : " To restore it again, name it.");
     if (!t->exists)
         warn_if_unselected(a, r, t, to);
-    if (!t->exists && !restore_entry(a, r, t) &&
-        json_path_bool(r->backup, "status.volumes.truncated", false))
-        terminal_line(to, "  Warning: the Backup's status is too short to tell whether the volume "
+    if (!t->exists && !restore_entry(a, r, t))
+        terminal_line(to, "  Warning: the Backup's status does not tell whether the volume "
                           "was encrypted. The new one is encrypted only if its class says so.");
 }
 

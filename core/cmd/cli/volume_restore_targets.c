@@ -3,6 +3,9 @@
 #include "kube/object_restore/volume_restore.h"
 #include "kube/volume/storage.h"
 #include "kube/volume/volume_backup.h"
+#include "lib/codec/time.h"
+
+enum { RESUME_MS = 24 * 3600 * 1000 }; /* as long as an undo is possible */
 
 struct search {
     struct session *session;
@@ -257,6 +260,38 @@ static int find_restore(struct session *s, struct restore *r, struct target *t, 
     return 0;
 }
 
+/* claims: NAMESPACE/NAME -> target. */
+static bool has_left_out(const struct map *claims, const struct json *restore)
+{
+    const struct str set = storage_annotation(restore, RESTORE_SET);
+    for (struct str rest = storage_annotation(restore, RESTORE_LEFT_OUT), key;
+         rest.n && str_split(&rest, ' ', &key);) {
+        const struct target *t = map_get(claims, key);
+        if (t && !str_eq(storage_annotation(t->restore, RESTORE_SET), set) &&
+            str_cmp(json_path_str(t->restore, "metadata.creationTimestamp"), set) <= 0)
+            return true;
+    }
+    return false;
+}
+
+/* For a set whose restores have all succeeded. */
+static int find_partial_set(struct session *s, struct restore *r, struct err *err)
+{
+    struct map claims = {0};
+    int rc = 0;
+    for (struct target *t = r->targets; t && rc >= 0; t = t->next)
+        rc = map_set(&claims, key_of(s->arena, t->ns, t->name), t, NULL);
+    for (const struct target *t = r->targets; t && rc >= 0; t = t->next) {
+        const struct str set = storage_annotation(t->restore, RESTORE_SET);
+        if (str_cmp(set, str_of(r->set ? r->set : "")) > 0 &&
+            s->server_time_ms - time_text_ms(set, 0) < RESUME_MS &&
+            is_of_this_command(s->arena, r, t->restore) && has_left_out(&claims, t->restore))
+            r->set = set.p;
+    }
+    map_done(&claims, NULL);
+    return rc < 0 ? err_set(err, E_NOMEM, "out of memory") : 0;
+}
+
 /* A second restore would replace what the first one keeps for an undo. */
 static void mark_done(struct arena *a, struct restore *r)
 {
@@ -273,8 +308,8 @@ static int recall_group(struct arena *a, const struct map *open, const struct ta
          rest.n && str_split(&rest, ' ', &word) && str_split(&word, '=', &name);) {
         struct target *t =
             map_get(open, str_of(arena_printf(a, "%s/" STR_FMT, done->ns, STR_ARG(name))));
-        if (t)
-            t->snapshot = word;
+        if (t && str_split(&word, ':', &t->snapshot))
+            t->reason = word;
     }
     return a->failed ? -E_NOMEM : 0;
 }
@@ -311,6 +346,8 @@ int restore_find_targets(struct session *s, struct restore *r, struct err *err)
     for (struct target *t = r->targets; t && rc == 0; t = t->next)
         if (t->state == TARGET_OPEN)
             rc = find_restore(s, r, t, err);
+    if (rc == 0 && r->all && !r->set)
+        rc = find_partial_set(s, r, err);
     if (rc < 0 || !r->set)
         return rc;
     mark_done(s->arena, r);

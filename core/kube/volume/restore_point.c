@@ -135,7 +135,7 @@ const char *restore_point_reason(const struct json *point, const struct json *se
     struct str limit;
     const int rank = rank_of(point, selection, &limit);
     if (json_path_str(selection, "snapshot").n)
-        return "";
+        return json_path_cstr(selection, "reason");
     if (rank < 0)
         return RESTORE_POINT_OTHER_CLUSTER;
     const bool older = str_cmp(run_of(point), json_path_str(selection, "notBefore")) < 0 ||

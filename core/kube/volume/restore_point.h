@@ -4,13 +4,14 @@
  * A point is a VolumeRestorePoint. A selection is what nodemachines/volumejob gives a node:
  *
  *   backup     the name of the Backup
- *   snapshot   the start of an ID, which a commit may have replaced since; then the rest does
- *              not matter
- *   clusters   [{cluster, time}], in order of preference. A time limits that cluster's runs. If it
- *              is absent: the one of `cluster`
+ *   snapshot   the start of an ID, which a commit may have replaced since. It overrides the rest
+ *   reason     with snapshot: what an earlier selection has said of it
+ *   clusters   [{cluster, time}], in order of preference. A time limits that cluster's runs.
+ *              If it is absent: the one of `cluster`
  *   time       the data must have been read by then; with allowLate, only have been due by then
  *   ofFile     the first of `clusters` wrote a file that is being restored
  *   notBefore  the run that is expected
+ *   lastRun    the same, but only if no point has it. The node turns it into notBefore
  *
  * Clusters that were restored from one another share repositories, and so do the copies that
  * restore drills leave running. A point of a cluster that is not in `clusters` is the last resort,

@@ -188,6 +188,19 @@ def bad_flags_and_refusals_change_nothing(h: Cluster) -> None:
     same(([r.target for r in h.relay.changes() if not r.target.startswith(JOBS)], h.read("data", "log")), ([], "3 3 3 3"))
 
 
+def empty_values_are_refused(h: Cluster) -> None:
+    h.intercept({})
+    flags = "--time", "--source", "--source-node", "--node", "--size", "--storage-class"
+    for words in (*(f"restore data --from daily --dry-run {flag}=" for flag in flags), "restore data --from=", "points data --from=",
+                  "points data --source-node=", "undelete data --to=", "undelete data --size="):
+        has(h.volume(words, 2), "is empty")
+    for source in "/", "shop/", "/log":
+        has(h.volume(f"restore data --from daily --dry-run --source {source}", 2), "neither may be empty")
+    for argv in ("restore", "--all", "--from", "daily", "-n", ""), ("restore", "", "--undo"), ("purge", "data", "-n", ""):
+        has(h.relay.run("volume", *argv, status=2), "is empty")
+    same(h.relay.requests, [])
+
+
 def what_was_shown_is_restored_although_a_backup_follows(h: Cluster) -> None:
     newest = h.points("data")[0]
     ours, theirs = pty.openpty()
@@ -348,11 +361,68 @@ def a_failed_list_leaves_out_only_what_may_share_a_pod(h: Cluster) -> None:
     change_lists(h, lambda spec, status: status.update(phase="Failed", message="unreadable") if spec["claim"]["name"] == "log" else None)
     has(h.volume("restore --all --from daily --yes", 1), "shop/log is left as it is: unreadable", "shop/data is left as it is", "2 of 3 claims were not restored")
     same(h.read("data", "log", "cache"), "11 11 11 11 7 7")
+    h.intercept({})
+    has(h.volume("restore --all --from daily --yes"), "shop/cache: an earlier run of this command has finished it", "of 2 claims")
+
+
+def repeating_all_restores_only_what_was_left_out(h: Cluster) -> None:
+    h.back_up("12", "data", "log", "cache")
+    h.write("13", "data", "log", "cache")
+    change_lists(h, lambda spec, status: status.update(phase="Failed", message="down") if spec["claim"]["name"] == "cache" else None)
+    has(h.volume("restore --all --from daily --yes", 1), "1 of 3 claims were not restored", "the same command restores only the claims that are left")
+    h.back_up("14", "cache")
+    h.intercept({})
+    said = h.volume("restore --all --from daily --yes")
+    same(([r.json["metadata"]["name"] for r in h.sent("POST", RESTORES)], h.read("data", "log", "cache")), (["cache"], "12 12 12 12 12 12"))
+    has(h.volume("restore --all --from daily --dry-run"), "This replaces all files of 3 claims")
+    run_undo(h, said)
+    same(h.read("data", "log", "cache"), "13 13 13 13 14 14")
+
+
+def a_lost_backup_is_a_problem_unless_the_owner_chose_the_snapshot(h: Cluster) -> None:
+    shop, target = shop_of(h), Path(h.dir, "target")
+    h.back_up("15", "data", "log", "cache")
+    lost_run = h.back_up("16", "data", "log", "cache")
+    lost, older = h.points("data")[:2]
+    shop.restic(target, "forget", lost["SNAPSHOT"])
+    warning = f"the run {older['RUN']} is older than expected (OlderBackup)"
+    has(h.volume("points data"), warning)
+    for words in "data", "data --time 2100-01-01T00:00:00Z", "--all":
+        has(h.volume(f"restore {words} --from daily --yes"), warning)
+        same((h.read("data"), h.restore_of("data")["status"].get("reason")), ("15 15", "OlderBackup"))
+        has(shop.keelson("health", status=1), "Problem: in the restore of the claim shop/data")
+    same((h.restore_of("log")["status"]["point"]["time"], h.restore_of("log")["status"].get("reason")), (lost_run, None))
+    assert "OlderBackup" not in h.volume(f"restore data --from daily --snapshot {older['SNAPSHOT']} --yes")
+    assert "acknowledge" not in shop.keelson("health", status=None)
+    change_lists(h, lambda _, status: status.update(message="a snapshot is unreadable"))
+    for words in "points log", "restore log --from daily --dry-run":
+        has(h.volume(words), "Warning: in the Backup daily, a snapshot is unreadable.")
+    h.intercept({})
+
+
+def a_pod_that_starts_during_a_run_gets_one_moment(h: Cluster) -> None:
+    shop = shop_of(h)
+    h.write("17", "data", "log")
+    log, away = h.directory("log"), Path(h.dir, "away")
+    log.rename(away)  # so that its job stays due
+    run = shop.back_up("daily", "data")
+    shop.reaches("daily", "log", "Failed")
+    shop.start("app", "data", "log", wait=False)
+    until(lambda: h.api().get("pod", "app", NAMESPACE)["status"], lambda status: "startTime" in status)
+    h.write("18", "data")
+    for name in "ab":
+        (away / name).write_text("18")
+    away.rename(log)
+    same(shop.reaches("daily", "log", "Succeeded")["time"], run)
+    shop.stop("app")
+    h.write("19", "data", "log")
+    h.volume("restore --all --from daily --yes")
+    same(h.read("data", "log"), "18 18 18 18")
 
 
 def other_clusters_unreadable_files_and_lack_of_space_are_pointed_out(h: Cluster) -> None:
     def change(spec: Object, status: Object) -> None:
-        status["undoable"] = False
+        status.update(undoable=False, reason="OtherCluster")
         for point in status["point"], status["points"][0]:
             point.update(cluster="copy", incomplete=True)
         status["points"][1]["cluster"] = "former"
@@ -368,7 +438,24 @@ def other_clusters_unreadable_files_and_lack_of_space_are_pointed_out(h: Cluster
     said = h.volume("restore data --from daily --yes")
     has(said, "another cluster, with the ID copy", "it is incomplete", "cannot be undone", "repository of node1 is damaged", "another with --snapshot")
     assert "To undo" not in said and "node2" not in said, said
+    same(h.restore_of("data")["status"].get("reason"), "OtherCluster")
     h.intercept({})
+
+
+def a_recreated_backup_says_how_to_find_a_deleted_claim(h: Cluster) -> None:
+    shop = shop_of(h)
+    h.use("brief", "gone", node="node2")
+    h.add_backup("former", namespaces=[NAMESPACE])
+    shop.back_up("former", "gone")
+    shop.stop("brief")
+    h.api().delete(BACKUPS, "former")
+    h.api().delete("pvc", "gone", namespace=NAMESPACE)
+    h.add_backup("former", namespaces=[NAMESPACE])
+    hint, create = ("only the repository of node1 was read", "--source-node"), "restore gone --from former --size 20Mi --node node1 --dry-run"
+    has(h.volume("points gone --from former"), *hint)
+    has(h.volume(create, 1), *hint)
+    has(h.volume(f"{create} --source-node node2"), "on node2", "does not tell whether the volume was encrypted")
+    h.api().delete(BACKUPS, "former")
 
 
 def a_deleted_claim_of_a_node_that_is_down_comes_back_elsewhere(h: Cluster) -> None:
@@ -396,10 +483,12 @@ def run_steps(cluster: Cluster, *steps: Callable[[Cluster], None]) -> int:
 
 hosts.enter_namespace()
 sys.exit(run_steps(Cluster(1), the_last_release_restores_as_before) | run_steps(
-    Cluster(2, control=1), points_are_listed_for_one_backup_or_all, bad_flags_and_refusals_change_nothing,
+    Cluster(2, control=1), points_are_listed_for_one_backup_or_all, bad_flags_and_refusals_change_nothing, empty_values_are_refused,
     what_was_shown_is_restored_although_a_backup_follows, a_path_of_a_snapshot_is_restored_and_undone, only_the_same_command_resumes_a_restore,
     a_user_without_the_right_to_list_restores_as_before, all_takes_the_selected_claims_and_is_undone,
     the_undo_of_all_names_a_claim_that_has_lost_its_restore,
     a_backup_between_two_lists_does_not_part_a_pods_volumes, a_resumed_all_keeps_its_points_and_what_can_be_undone,
-    a_failed_list_leaves_out_only_what_may_share_a_pod, other_clusters_unreadable_files_and_lack_of_space_are_pointed_out,
+    a_failed_list_leaves_out_only_what_may_share_a_pod, repeating_all_restores_only_what_was_left_out,
+    a_lost_backup_is_a_problem_unless_the_owner_chose_the_snapshot, a_pod_that_starts_during_a_run_gets_one_moment,
+    other_clusters_unreadable_files_and_lack_of_space_are_pointed_out, a_recreated_backup_says_how_to_find_a_deleted_claim,
     a_deleted_claim_of_a_node_that_is_down_comes_back_elsewhere))

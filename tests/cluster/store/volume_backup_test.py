@@ -21,6 +21,19 @@ def as_node(h: hosts.Hosts, node: str, method: str, path: str) -> int:
     return h.api().request(method, f"/apis/{VERSION}/{path}", Impersonate_User=f"system:node:{node}", Impersonate_Group="system:nodes")[0]
 
 
+def credentials(h: hosts.Hosts, job: str) -> list[str]:
+    """The nodes that get the repository's password for that job."""
+    password = shop_of(h).secret()["password"].encode()
+    return [node for node in ("node1", "node2")
+            if password in h.api().request("GET", f"/apis/{VERSION}/nodemachines/{node}/volumejob?job={job}", Impersonate_User=f"system:node:{node}",
+                                           Impersonate_Group="system:nodes")[2]]
+
+
+def job_of_type(h: hosts.Hosts, kind: str) -> str:
+    [name] = [job["metadata"]["name"] for job in h.api().list("volumejobs") if job["spec"]["type"] == kind]
+    return str(name)
+
+
 def invalid_objects_are_rejected(h: hosts.Hosts) -> None:
     pods.boot(h)
     bucket = {"endpoint": "http://s3.example.test/api", "bucket": "b", "secretName": "s"}
@@ -28,13 +41,13 @@ def invalid_objects_are_rejected(h: hosts.Hosts) -> None:
              {"volumes": {"disk": "b", "memoryMiB": 1}}, {"volumes": {"disk": "b", "secretName": "s"}},
              {"volumes": {"disk": "b", "verifyPercent": 101}}]
     restores: list[pods.Object] = [{"path": "/a"}, {"path": "a/../.."}, {"path": "a/"}, {"snapshot": "abc"}, {"undo": True}, {"source": {"cluster": "a"}},
-                                   {"allowOtherBackups": True}]
+                                   {"allowOtherBackups": True}, {"reason": "OlderBackup"}, {"reason": "a", "snapshot": "0" * 8}]
     objects = [*(thing("Backup", "bad", VERSION, spec=spec) for spec in specs),
                *(thing("VolumeRestore", "bad", VERSION, spec={"backupName": "b", **spec}) for spec in restores)]
     said = kubectl(h, "create", "--validate=false", "-f", "-", check=False, input="\n".join(map(json.dumps, objects)))
     same(re.findall(r"is invalid: spec\.([\w.]+):", said),
          ["volumes", "volumes", "volumes.path", "volumes.path", "volumes.memoryMiB", "volumes.secretName", "volumes.verifyPercent", "path", "path", "path",
-          "snapshot", "undo", "time", "source.cluster"])
+          "snapshot", "undo", "time", "source.cluster", "reason", "reason"])
     typo = thing("Backup", "b", VERSION, spec={"volumes": {"path": "/a", "namespaces": ["default", "shpo"]}})
     assert "there is no namespace shpo" in kubectl(h, "create", "--dry-run=server", "--validate=false", "-f", "-", check=False, input=json.dumps(typo))
     h.api().apply(thing("ClusterRole", "r", "rbac.authorization.k8s.io/v1", rules=[{"apiGroups": ["*"], "resources": ["backups", "volumerestores"], "verbs": ["create"]}]))
@@ -89,6 +102,8 @@ def a_restore_waits_for_the_old_pod_and_holds_the_new_one(h: hosts.Hosts) -> Non
     shop.run("app", "cd /v && rm -r a && echo two >top && touch new && chmod 777 .")
     h.api().apply(in_shop(thing("VolumeRestore", "data", VERSION, spec={"backupName": "once"})))
     shop.restore_reaches("data", "Pending", "pod shop/app is using the volume")
+    job = job_of_type(h, "Restore")
+    same(credentials(h, job), ["node1"])
     shop.start("next", "data", wait=False, script=f"({LIST}) >/tmp/seen; mv /tmp/seen /tmp/first; sleep 10000")
     pods.wait_event(h, "next", "awaits the VolumeRestore")
     shop.claim("clone", dataSource={"kind": "PersistentVolumeClaim", "name": "data"})
@@ -96,6 +111,7 @@ def a_restore_waits_for_the_old_pod_and_holds_the_new_one(h: hosts.Hosts) -> Non
     h.api().delete("pvc", "clone", namespace=NAMESPACE)
     shop.stop("app")
     shop.wait_ready("next")
+    same(credentials(h, job), [])
     same(until(lambda: shop.run("next", "cat /tmp/first || true"), lambda text: "top" in text), world["files"])
     [snapshot] = json.loads(shop.restic(Path(h.dir, "target"), "snapshots", "--json", "--no-lock"))
     same(h.api().get("volumerestore", "data", NAMESPACE)["status"]["time"], snapshot["time"][:19] + "Z")  # of the retry, not of the file
@@ -112,11 +128,30 @@ def a_folder_is_restored_by_itself(h: hosts.Hosts) -> None:
     shop.restore("data", "once", "--path", "a/b[1]/", "--time", read)
     shop.start("app", "data")
     same(shop.run("app", "cd /v/a && ls -A . 'b[1]' && cat 'b[1]/f' b1/f").split(), [".:", "b1", "b[1]", "b[1]:", "f", "one", "two"])
+
+
+def credentials_last_only_as_long_as_a_list_or_a_verification(h: hosts.Hosts) -> None:
+    spec = {"type": "List", "nodeName": "node2", "claim": {"namespace": NAMESPACE, "name": "data"}, "restore": {"backupName": "once"}}
+    h.api().create(thing("VolumeJob", "deleted", VERSION, spec=spec))
+    h.api().create(thing("VolumeJob", "finished", VERSION, spec=spec))  # no node2 runs them
+    same([credentials(h, job) for job in ("deleted", "finished")], [["node2"], ["node2"]])
+    h.api().delete("volumejob", "deleted")
+    kubectl(h, "patch", "volumejob", "finished", "--subresource=status", "--type=merge", "-p", '{"status":{"phase":"Succeeded","observedGeneration":1}}')
+    verify = job_of_type(h, "Verify")
+    same([credentials(h, job) for job in ("deleted", "finished", verify)], [[], [], []])
+    h.api().delete("volumejob", "finished")
+    os.rename(f"{h.dir}/target", f"{h.dir}/away")  # so that the next one fails, and stays due
+    job = h.api().get("volumejob", verify)
+    job["spec"]["verifyPart"] = 1
+    kubectl(h, "replace", "--validate=false", "--as=system:serviceaccount:kube-system:backup-controller", "-f", "-", input=json.dumps(job))
+    same(credentials(h, verify), ["node1"])
     h.api().delete(BACKUPS, "once")
+    same(credentials(h, verify), [])
     until(lambda: h.api().list("volumejobs"), lambda jobs: not jobs)
 
 
 hosts.enter_namespace()
 sys.exit(hosts.run(hosts.Hosts(1), [(step.__name__.replace("_", " "), step) for step in (
     invalid_objects_are_rejected, a_missing_target_is_a_problem_and_the_first_file_has_the_password, the_retry_succeeds_and_leaves_nothing_behind,
-    a_restore_waits_for_the_old_pod_and_holds_the_new_one, a_folder_is_restored_by_itself)]))
+    a_restore_waits_for_the_old_pod_and_holds_the_new_one, a_folder_is_restored_by_itself,
+    credentials_last_only_as_long_as_a_list_or_a_verification)]))

@@ -49,6 +49,11 @@ def read(shop: Shop) -> list[str]:
     return shop.run("app", "cat /v/a/f /v/b/f /w/f").split()
 
 
+def restic(*words: str) -> str:
+    return subprocess.run(["restic", "--no-cache", *world["repository"], *words], check=True, stdout=subprocess.PIPE, text=True,
+                          env={"PATH": os.environ["PATH"], "AWS_ACCESS_KEY_ID": s3.KEY_ID, "AWS_SECRET_ACCESS_KEY": s3.SECRET_KEY}).stdout
+
+
 def the_console_starts(h: hosts.Hosts) -> None:
     pods.boot(h)
     os.mkdir(f"{h.dir}/s3")
@@ -134,9 +139,8 @@ def new_credentials_replace_the_old_and_restic_takes_the_password(h: hosts.Hosts
     page.driver.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": h.dir})
     page.confirm("Download")
     [file] = until(lambda: [path for path in Path(h.dir).glob("restic-password-*.txt") if path.stat().st_size])
-    same(subprocess.run(["restic", "--no-cache", "--no-lock", "--repo", repository, "--password-file", file, "dump", "--path", "/volumes/shop/data",
-                         "latest", "/volumes/shop/data/a/f"], check=True, stdout=subprocess.PIPE, text=True,
-                        env={"PATH": os.environ["PATH"], "AWS_ACCESS_KEY_ID": s3.KEY_ID, "AWS_SECRET_ACCESS_KEY": s3.SECRET_KEY}).stdout, "1\n")
+    world["repository"] = "--repo", repository, "--password-file", file
+    same(restic("dump", "--no-lock", "--path", "/volumes/shop/data", "latest", "/volumes/shop/data/a/f"), "1\n")
     page.go("volumes")
     page.row("data", " ago")
     page.loses("no backup")
@@ -336,6 +340,20 @@ def a_namespace_is_restored_with_its_data_and_the_rights_of_the_user(h: hosts.Ho
     page.shows("Restored. 0 objects created, 0 replaced, 0 failed", at=".notice")
 
 
+def a_lost_backup_is_pointed_out_and_becomes_a_problem(h: hosts.Hosts, shop: Shop, page: Page) -> None:
+    run = shop.back_up("daily", "data", "log")
+    shop.verified("daily")
+    [lost] = json.loads(restic("snapshots", "--json", "--no-lock", "--path", "/volumes/shop/data", "--tag", f"time={run}"))
+    restic("forget", lost["id"])
+    shop.stop("app")
+    page.go(CLAIM + "data")
+    page.click("Restore")
+    page.shows("older than expected", at="dialog .notice")
+    page.fill("Type the claim's name to confirm", "data")
+    page.confirm("Restore")
+    page.row("Succeeded: Older backup")
+
+
 def in_browser(step: Callable[[hosts.Hosts, Shop, Page], None]) -> tuple[str, Callable[[hosts.Hosts], None]]:
     def run(h: hosts.Hosts) -> None:
         if world.get("failed"):
@@ -362,4 +380,4 @@ sys.exit(hosts.run(Node(1, config=f"backup: {{passphrase: {PASSPHRASE}}}\n"), [(
     new_credentials_replace_the_old_and_restic_takes_the_password, a_folder_and_a_volume_are_restored,
     a_restore_is_undone_and_one_of_an_older_backup_is_acknowledged, the_backup_shows_its_verification_and_its_jobs,
     a_deleted_volume_comes_back_from_its_node_or_from_a_backup, who_may_not_list_points_chooses_a_time,
-    a_namespace_is_restored_with_its_data_and_the_rights_of_the_user))]))
+    a_namespace_is_restored_with_its_data_and_the_rights_of_the_user, a_lost_backup_is_pointed_out_and_becomes_a_problem))]))

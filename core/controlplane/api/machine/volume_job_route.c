@@ -4,7 +4,7 @@
  * This is the only way in which a node gets a repository's password and the S3 credentials, and
  * only while it has work for them. 409 means that it has none. The response's `job` has:
  *
- *   always    cluster, and members: the stored job, and for a Backup also the due ones of the
+ *   always    cluster, and members: the stored job, and for a Backup also those of its run for the
  *             PersistentVolumes in the query's volumes=A,B, which are then copied together
  *   Backup    the node's repository, hasBackups, force, restoring
  *   Verify    the node's repository, part, parts, restoring
@@ -76,10 +76,25 @@ static void add_member(struct volume_job_lookup *l, const struct json *job)
     json_append(l->a, json_array_at(l->a, l->job, "members"), json_clone(l->a, job));
 }
 
+/* A pod may have begun to share the volume since it was copied, so it is copied again: the attempt
+ * with more claims wins (lib/codec/restic_snapshots.h). A restore must not be mixed into that. */
+static bool can_be_repeated(struct volume_job_lookup *l, const struct json *job)
+{
+    const struct json *claim =
+        volume_job_load(l, "", "persistentvolumeclaims", json_path_str(job, "spec.claim.namespace"),
+                        json_path_str(job, "spec.claim.name"));
+    return claim && !storage_annotation(claim, VOLUME_RESTORE_HOLD).n &&
+           str_eq(json_path_str(job, "spec.nodeName"), l->node) &&
+           volume_job_is_of_cluster(job, l->cluster);
+}
+
 static void add_members(struct volume_job_lookup *l, const struct json *first, struct str volumes)
 {
     const struct str backup = json_path_str(first, "spec.backupName");
-    size_t count = 1;
+    size_t count = 1, named = 1;
+    for (struct str rest = volumes, name; rest.n && str_split(&rest, ',', &name);)
+        named++;
+    const bool is_whole = named < MAX_MEMBERS; /* or each of the rest would repeat all of these */
     for (struct str name; count++ < MAX_MEMBERS && volumes.n && str_split(&volumes, ',', &name);) {
         const struct json *claim =
             json_path(volume_job_load(l, "", "persistentvolumes", STR(""), name), "spec.claimRef");
@@ -87,7 +102,8 @@ static void add_members(struct volume_job_lookup *l, const struct json *first, s
             load_job(l, VOLUME_JOB_BACKUP, backup,
                      str_of(arena_printf(l->a, "%s/%s", json_path_cstr(claim, "namespace"),
                                          json_path_cstr(claim, "name"))));
-        if (volume_job_is_due(l, job) && str_eq(json_path_str(job, "spec.volumeName"), name) &&
+        if ((volume_job_is_due(l, job) || (is_whole && can_be_repeated(l, job))) &&
+            str_eq(json_path_str(job, "spec.volumeName"), name) &&
             json_equal(json_path(job, "spec.time"), json_path(first, "spec.time")))
             add_member(l, job);
     }

@@ -117,6 +117,7 @@ const struct json *volume_job_put_selection(struct volume_job_lookup *l, const s
     json_set_str(l->a, l->job, "claim", name);
     json_set_str(l->a, l->job, "part", json_path_str(spec, "path"));
     json_set_str(l->a, l->job, "snapshot", json_path_str(spec, "snapshot"));
+    json_set_str(l->a, l->job, "reason", json_path_str(spec, "reason"));
     struct json *clusters = json_set(l->a, l->job, "clusters", clusters_of(l, backup, of_file));
     if (!time.n &&
         json_path(backup, "status.volumes.time")) /* a wrong clock has dated later runs */
@@ -125,10 +126,14 @@ const struct json *volume_job_put_selection(struct volume_job_lookup *l, const s
     json_set_str(l->a, l->job, "time", time);
     json_set_bool(l->a, l->job, "allowLate", json_path_bool(spec, "allowLate", false));
     json_set_bool(l->a, l->job, "ofFile", of_file.n > 0);
+    const struct str last = json_path_str(entry, "time");
+    const bool reads_all = !json_path_str(spec, "source.node").n;
     if (of_file.n)
         json_set_str(l->a, l->job, "notBefore", text_or(spec, "source.notBefore", time));
-    else if (!time.n && !json_path_str(spec, "source.node").n) /* the newest may be out of reach */
-        json_set_str(l->a, l->job, "notBefore", json_path_str(entry, "time"));
+    else if (reads_all && !time.n)
+        json_set_str(l->a, l->job, "notBefore", last);
+    else if (reads_all && str_cmp(last, time) <= 0)
+        json_set_str(l->a, l->job, "lastRun", last);
     return entry;
 }
 

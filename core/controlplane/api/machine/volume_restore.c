@@ -3,6 +3,7 @@
 #include "controlplane/api/server.h"
 #include "controlplane/store/backup/volume_jobs.h"
 #include "controlplane/store/format.h"
+#include "kube/volume/restore_point.h"
 #include "kube/volume/volume_backup.h"
 #include "lib/codec/names.h"
 
@@ -35,6 +36,18 @@ static void check_snapshot(struct write *w, const struct field *f, const struct 
         field_invalid_str(&w->errors, f, id, "must be 8 to 64 lowercase hexadecimal digits");
     if (json_path_str(spec, "time").n)
         field_forbidden(&w->errors, f, "cannot be set together with time");
+}
+
+static void check_reason(struct write *w, const struct field *f, const struct json *spec)
+{
+    const struct str reason = json_path_str(spec, "reason");
+    if (!reason.n)
+        return;
+    if (!str_is(reason, RESTORE_POINT_OLDER) && !str_is(reason, RESTORE_POINT_OTHER_CLUSTER))
+        field_invalid_str(&w->errors, f, reason,
+                          "must be " RESTORE_POINT_OLDER " or " RESTORE_POINT_OTHER_CLUSTER);
+    else if (!json_path_str(spec, "snapshot").n)
+        field_forbidden(&w->errors, f, "can be set only together with snapshot");
 }
 
 static void check_run(struct write *w, const struct field *f, const struct json *spec)
@@ -76,6 +89,7 @@ void volume_restore_validate_spec(struct write *w, const struct field *f, const 
         return;
     }
     check_snapshot(w, FIELD(f, "snapshot"), spec);
+    check_reason(w, FIELD(f, "reason"), spec);
     check_run(w, f, spec);
     if (!backup.n)
         field_required(&w->errors, FIELD(f, "backupName"), "");

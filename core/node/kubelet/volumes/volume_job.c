@@ -104,10 +104,19 @@ static void reported(void *ctx, const struct client_reply *r)
     loop_timer_set(j->node->loop, &j->timer, again ? VOLUME_JOB_POLL_MS : 0);
 }
 
+/* A partner that was copied again still has its earlier backup of the run. */
+static bool keeps_success(const struct volume_job *j)
+{
+    return volume_job_has_phase(j->members[j->at], "Succeeded") &&
+           !volume_backup_has_phase(j->results[j->at], "Succeeded");
+}
+
 static void report_next(struct volume_job *j)
 {
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_REQUEST_ARENA);
+    while (j->at < j->count && keeps_success(j))
+        j->at++;
     if (j->at == j->count) {
         finish(j);
         return;

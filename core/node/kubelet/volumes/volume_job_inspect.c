@@ -84,6 +84,17 @@ static void repository_listed(void *ctx, const struct operation_result *r)
     list_next(j);
 }
 
+/* A run that is listed is passed over only because it was read after the time that is asked for. */
+static void expect_last_run_if_lost(struct volume_job *j)
+{
+    const struct str run = json_path_str(j->arguments, "lastRun");
+    const struct json *p = json_first(j->points);
+    while (p && !str_eq(json_path_str(p, "time"), run))
+        p = p->next;
+    if (run.n && !p)
+        json_set_str(&j->arena, j->arguments, "notBefore", run);
+}
+
 static void list_next(struct volume_job *j)
 {
     if (j->at < json_count(json_get(j->arguments, "repositories"))) {
@@ -99,7 +110,11 @@ static void list_next(struct volume_job *j)
     /* A snapshot that was left out may be that of the time that is asked for. */
     if (json_get(j->arguments, "listWarning") && !json_path_str(j->arguments, "notBefore").n)
         json_set_str(&j->arena, j->arguments, "notBefore", json_path_str(j->arguments, "time"));
-    (void)!restore_point_select(j->points, j->arguments, &j->point, &j->failure);
+    if (!json_path_str(j->arguments, "notBefore").n)
+        expect_last_run_if_lost(j);
+    const int rc = restore_point_select(j->points, j->arguments, &j->point, &j->failure);
+    if (rc < 0 && json_get(j->arguments, "listWarning"))
+        (void)!err_wrap(&j->failure, rc, "%s", json_path_cstr(j->arguments, "listWarning"));
     j->listed(j);
 }
 

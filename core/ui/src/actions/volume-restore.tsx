@@ -111,6 +111,11 @@ function pointsOf({ status }: VolumeJob): RestorePoint[] {
   return [...new Map(all.map((point) => [point.snapshot, point])).values()];
 }
 
+/** Why the default point is not the one that was expected. Any other point is the owner's choice. */
+function reasonOf(point: RestorePoint, job?: VolumeJob): string | undefined {
+  return (point.snapshot === job?.status?.point?.snapshot && job.status.reason) || undefined;
+}
+
 function PointChoice({
   job,
   backup,
@@ -154,6 +159,12 @@ function PointChoice({
           this one.
         </Notice>
       )}
+      {point && reasonOf(point, job) === "OlderBackup" && (
+        <Notice severity="warning">
+          A later backup is missing or unreadable, so this one is older than expected.
+        </Notice>
+      )}
+      {job.status?.point && message && <Notice severity="warning">Warning: {message}.</Notice>}
       {point?.incomplete && (
         <Notice severity="warning">This backup is incomplete, because some files were unreadable.</Notice>
       )}
@@ -224,7 +235,9 @@ function RestoreForm({ entries, first }: { entries: Entry[]; first: Entry }): VN
   const ready = Boolean(point || refusal);
   const part = missing ? "" : path.replace(/^\/+|\/+$/g, "");
   const restore = async (): Promise<void> => {
-    const selection = point ? { snapshot: point.snapshot, source: { node: point.node } } : specOfTime(asOf);
+    const selection = point
+      ? { snapshot: point.snapshot, reason: reasonOf(point, job), source: { node: point.node } }
+      : specOfTime(asOf);
     await startRestore(claim, { backupName, ...selection, path: part || undefined });
     if (missing) await createClaim(claim, size, node, className, entry.encrypted);
     location.hash = objectHref({ ...claims, ...claim });

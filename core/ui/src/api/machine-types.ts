@@ -101,6 +101,7 @@ export interface RestorePoint {
 export interface RestoreSpec {
   backupName?: string;
   snapshot?: string;
+  reason?: string;
   time?: string;
   allowLate?: boolean;
   path?: string;
@@ -117,6 +118,7 @@ interface VolumeJobStatus extends Progress {
   observedGeneration: number;
   time: string;
   damaged: boolean;
+  reason: string;
   point: RestorePoint;
   points: RestorePoint[];
   omittedPoints: number;

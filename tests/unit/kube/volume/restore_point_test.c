@@ -40,6 +40,7 @@ static const struct {
     {OWN ", time: " DAY(2), "a2aaaaaa", ""},
     {OWN ", time: '2030-05-01T00:00:00Z'", "", "the oldest backup of that claim is from 2030-06-01"},
     {OWN ", snapshot: c6cccccc", "c6cccccc", ""},
+    {OWN ", snapshot: a1aaaaaa, reason: OlderBackup", "a1aaaaaa", RESTORE_POINT_OLDER},
     {OWN ", snapshot: d6dddddd", "c6cccccc", ""},
     {OWN ", snapshot: b6bbbbbb", "", "has no snapshot b6bbbbbb"},
     {OWN ", snapshot: b5bbbbbb", "", "several snapshots"},
