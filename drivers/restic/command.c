@@ -26,6 +26,7 @@ enum {
     MAX_ENVIRONMENT = 20,
     MAX_LINE_BYTES = 4096, /* the rest of a line is ignored */
     MAX_ERROR_BYTES = 64 * 1024,
+    PIPE_BYTES = 64 * 1024,
     POLL_MS = 20,
     MEASURE_MS = 1000,
     UNLOCK_MS = 3000, /* for an interrupted restic to remove its lock */
@@ -200,6 +201,16 @@ static bool read_errors(struct process *p)
     return n > 0;
 }
 
+/* The same. */
+static bool read_listing(struct process *p)
+{
+    char bytes[PIPE_BYTES];
+    const ssize_t n = fd_read(p->output_fd, bytes, sizeof bytes);
+    if (n > 0)
+        restic_listing_reader_feed(p->command->reader, str_make(bytes, (size_t)n));
+    return n > 0;
+}
+
 bool restic_command_says(const struct restic_command *r, const char *words)
 {
     return str_find(r->errors, str_of(words)) >= 0 || strstr(r->complaint, words);
@@ -298,9 +309,10 @@ static int check(struct process *p, struct err *err)
 
 static int watch(struct process *p, struct err *err)
 {
-    enum { EXIT, ERRORS, CALLS, COUNT };
+    enum { EXIT, ERRORS, LISTING, CALLS, COUNT };
     struct pollfd fds[COUNT] = {[EXIT] = {p->pidfd, POLLIN, 0},
                                 [ERRORS] = {p->errors_fd, POLLIN, 0},
+                                [LISTING] = {p->command->reader ? p->output_fd : -1, POLLIN, 0},
                                 [CALLS] = {p->listener_fd, POLLIN, 0}};
     int rc;
     while ((rc = check(p, err)) == 0) {
@@ -310,6 +322,8 @@ static int watch(struct process *p, struct err *err)
             return subprocess_wait(p->pid, "restic", 0, err);
         if (fds[ERRORS].revents && !read_errors(p))
             fds[ERRORS].fd = -1;
+        if (fds[LISTING].revents && !read_listing(p))
+            fds[LISTING].fd = -1;
         if (fds[CALLS].revents & POLLIN)
             restic_intercept_serve(p->command->intercept, p->listener_fd);
     }
@@ -333,26 +347,29 @@ static int start(struct process *p, struct err *err)
 {
     struct restic_command *r = p->command;
     struct environment env = {0};
-    int errors[2] = {-1, -1}, sockets[2] = {-1, -1};
+    int errors[2] = {-1, -1}, listing[2] = {-1, -1}, sockets[2] = {-1, -1};
     const bool opened =
         fd_pipe(FD_READER_NONBLOCKING, errors) == 0 &&
+        (!r->reader || fd_pipe(FD_READER_NONBLOCKING, listing) == 0) &&
         (!r->intercept || socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, sockets) == 0);
-    CLEANUP_FD const int errors_writer = errors[1], receiver = sockets[0], sender = sockets[1];
+    CLEANUP_FD const int errors_writer = errors[1], listing_writer = listing[1],
+                         receiver = sockets[0], sender = sockets[1];
     p->errors_fd = errors[0];
     p->socket_fd = sender;
     p->output_fd = /* in memory: the disk may be full */
-        open("/output", O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+        r->reader ? listing[0] : open("/output", O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (!opened || p->output_fd < 0)
         return err_set_errno(err, "cannot create a file for the output of restic");
     set_environment(r->call, &env);
     if (r->call->arena->failed)
         return err_set(err, E_NOMEM, "out of memory");
-    const struct subprocess s = {.path = r->call->program,
-                                 .argv = r->argv,
-                                 .env = env.at,
-                                 .streams = {SUBPROCESS_NULL, p->output_fd, errors_writer},
-                                 .prepare = prepare,
-                                 .ctx = p};
+    const struct subprocess s = {
+        .path = r->call->program,
+        .argv = r->argv,
+        .env = env.at,
+        .streams = {SUBPROCESS_NULL, r->reader ? listing_writer : p->output_fd, errors_writer},
+        .prepare = prepare,
+        .ctx = p};
     const int rc = subprocess_start(&s, &p->pid, err);
     if (rc < 0)
         return rc;
@@ -383,10 +400,11 @@ static int run_once(struct restic_command *r, struct err *err)
     if (rc < 0 || (rc = start(&p, err)) < 0)
         return rc;
     rc = watch(&p, err);
-    while (rc >= 0 && read_errors(&p))
+    while (rc >= 0 && (read_errors(&p) || (r->reader && read_listing(&p))))
         continue;
     r->errors = arena_str(a, buf_str(&p.errors));
-    if (rc >= 0 && fd_read_all(p.output_fd, RESTIC_MAX_OUTPUT_BYTES, a, &r->output, NULL) < 0)
+    if (rc >= 0 && !r->reader &&
+        fd_read_all(p.output_fd, RESTIC_MAX_OUTPUT_BYTES, a, &r->output, NULL) < 0)
         return err_set(err, E_LIMIT, "restic %s has printed more than %d MiB", r->argv[1],
                        RESTIC_MAX_OUTPUT_BYTES / MIB);
     if (rc > 0 || rc == -E_TIMEOUT || rc == -E_IO)

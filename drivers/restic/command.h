@@ -25,6 +25,7 @@ struct restic_command {
     struct restic_intercept *intercept;
     bool (*on_line)(void *ctx, struct str line); /* of standard error; false ends restic */
     void *ctx;
+    struct restic_listing_reader *reader; /* takes standard output, of any size, for `output` */
 
     struct str output;
     struct str errors;   /* the first and the fatal lines of standard error, without retries */

@@ -8,7 +8,6 @@
 #include "drivers/restic/sandbox.h"
 #include "drivers/restic/supplement.h"
 #include "kernel-glue/abi/path.h"
-#include "lib/base/map.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/restic_output.h"
 #include "lib/codec/restic_snapshots.h"
@@ -17,6 +16,7 @@
 #include "lib/port/file.h"
 
 enum { OPEN_STUCK_S = 60, MAX_LISTINGS = 3, SPARSE_VERSION = 15 };
+enum { MIB = 1024 * 1024, LISTING_MEMORY_DIVISOR = 4 };
 
 static const char *text(const struct restic_call *c, const char *path)
 {
@@ -71,22 +71,27 @@ static bool misses_object(const struct restic_command *r)
  * so only one that is lost for good is left out. One that a commit or retention has just removed is
  * not in the next list. -E_NOT_FOUND: there is no repository. */
 int restic_list_snapshots(const struct restic_call *c, const char *option, const char *value,
-                          struct restic_result *result, struct json **ret_snapshots,
-                          struct err *err)
+                          struct restic_result *result, struct restic_listing *l, struct err *err)
 {
+    const int64_t max_mib = json_path_i64(c->job, "memoryMiB", 0) / LISTING_MEMORY_DIVISOR;
+    struct restic_listing_reader reader;
     struct listing listing;
     struct restic_command r;
-    restic_command_init(&r, c, "snapshots");
+    restic_command_init(&r, c, "snapshots")->reader = &reader;
     r.on_line = note_skipped;
     r.ctx = &listing;
     restic_command_add(&r, "--json", "");
     restic_command_add(&r, "--no-lock", "");
     if (option[0])
         restic_command_add(&r, option, value);
-    int rc, listings = 0;
+    int rc, parsed, listings = 0;
     do {
         listing = (struct listing){0};
+        restic_listing_done(l);
+        restic_listing_init(l, (size_t)max_mib * MIB);
+        restic_listing_reader_init(&reader, l);
         rc = restic_command_must_run(&r, err);
+        parsed = restic_listing_reader_finish(&reader);
     } while (rc == 0 && listing.has_unread && misses_object(&r) && ++listings < MAX_LISTINGS);
     if (rc < 0 && restic_command_says(&r, "Is there a repository") &&
         (restic_command_says(&r, "The specified key does not exist") ||
@@ -99,7 +104,12 @@ int restic_list_snapshots(const struct restic_call *c, const char *option, const
         return err_set(err, E_IO, "a snapshot could not be read: %s", r.complaint);
     if (listing.has_corrupt)
         add_warning(result, "the repository has a corrupt snapshot, which is left out");
-    if (json_parse(c->arena, r.output, &json_options_trusted, ret_snapshots, NULL) < 0)
+    if (parsed == -E_NOMEM)
+        return err_set(
+            err, E_LIMIT,
+            "the list of snapshots needs more than %lld MiB: raise spec.volumes.memoryMiB",
+            (long long)max_mib);
+    if (parsed < 0)
         return err_set(err, E_SYNTAX, "restic's list of snapshots is malformed");
     return 0;
 }
@@ -107,16 +117,16 @@ int restic_list_snapshots(const struct restic_call *c, const char *option, const
 int restic_list(const struct restic_call *c, struct restic_result *result, struct err *err)
 {
     CLEANUP_BUF struct buf out;
-    struct json *snapshots = NULL;
+    CLEANUP_RESTIC_LISTING struct restic_listing snapshots = {0};
     buf_init(&out, RESTIC_POINTS_MAX_BYTES);
     int rc = restic_list_snapshots(c, "", "", result, &snapshots, err);
     if (rc == -E_LIMIT &&
         (rc = restic_list_snapshots(c, "--path=", c->path, result, &snapshots, err)) == 0)
         add_warning(result, "the repository has too many snapshots to compare those of a pod's "
-                            "volumes: lower `keep`");
+                            "volumes: raise spec.volumes.memoryMiB");
     if (rc < 0 && rc != -E_NOT_FOUND)
         return rc;
-    const struct json *points = restic_points(c->arena, snapshots, str_of(c->path));
+    const struct json *points = restic_points(c->arena, &snapshots, str_of(c->path));
     if (!points)
         return err_set(err, E_NOMEM, "out of memory");
     json_write(&out, points);
@@ -140,37 +150,6 @@ static int forget(const struct restic_call *c, const struct json *ids, struct er
     return rc;
 }
 
-/* Moves the other snapshots to a new array. NULL: out of memory. */
-static struct json *without(struct arena *a, struct json *snapshots, const struct json *ids)
-{
-    struct json *rest = json_new(a, JSON_ARRAY);
-    struct map gone;
-    map_init(&gone);
-    for (const struct json *id = json_first(ids); id && rest; id = id->next)
-        if (map_set(&gone, json_str(id), rest, NULL) < 0)
-            rest = NULL;
-    for (struct json *o; rest && (o = json_first(snapshots));) {
-        json_remove_at(snapshots, 0);
-        if (!map_get(&gone, json_path_str(o, "id")))
-            json_append(a, rest, o);
-    }
-    map_done(&gone, NULL);
-    return rest;
-}
-
-/* Leaves out those that restores have chosen. NULL: out of memory. */
-static struct json *expired(const struct restic_call *c, const struct json *snapshots)
-{
-    const struct json *all =
-        restic_snapshots_expired(c->arena, snapshots, str_of(text(c, "cluster")),
-                                 str_of(text(c, "backup")), json_path_i64(c->job, "keep", 0));
-    struct json *ids = json_new(c->arena, JSON_ARRAY);
-    for (const struct json *id = json_first(all); id; id = id->next)
-        if (!json_get_str(json_get(c->job, "restoring"), json_str(id)))
-            json_append(c->arena, ids, json_clone(c->arena, id));
-    return c->arena->failed ? NULL : ids;
-}
-
 /* It would make a restore on this node begin again, so that is left to the next run. */
 static int prune(const struct restic_call *c, bool repacks, struct err *err)
 {
@@ -183,21 +162,28 @@ static int prune(const struct restic_call *c, bool repacks, struct err *err)
     return restic_command_must_run(&r, err);
 }
 
-/* It prunes each time: an earlier prune may have been skipped or have failed, and a backup that was
- * interrupted leaves data without a snapshot. */
-int restic_expire(const struct restic_call *c, struct restic_result *result, struct err *err)
+static int forget_expired(const struct restic_call *c, struct restic_result *result,
+                          struct err *err)
 {
-    struct json *snapshots = NULL;
+    CLEANUP_RESTIC_LISTING struct restic_listing snapshots = {0};
     int rc = restic_list_snapshots(c, "--tag=" RESTIC_TAG_CLUSTER, text(c, "cluster"), result,
                                    &snapshots, err);
     while (rc == 0) {
-        const struct json *ids = expired(c, snapshots);
-        if (!ids || !(snapshots = without(c->arena, snapshots, ids)))
+        const struct json *ids = restic_snapshots_expired(c->arena, &snapshots, c->job);
+        if (!ids || restic_listing_remove(&snapshots, ids) < 0)
             return err_set(err, E_NOMEM, "out of memory");
         if (!json_count(ids))
             break;
         rc = forget(c, ids, err);
     }
+    return rc;
+}
+
+/* It prunes each time: an earlier prune may have been skipped or have failed, and a backup that was
+ * interrupted leaves data without a snapshot. */
+int restic_expire(const struct restic_call *c, struct restic_result *result, struct err *err)
+{
+    const int rc = forget_expired(c, result, err);
     return rc < 0 ? rc : prune(c, true, err);
 }
 
@@ -384,7 +370,7 @@ static int finish_restore(const struct restic_call *c, const struct restic_inter
 
 int restic_restore(const struct restic_call *c, struct restic_result *result, struct err *err)
 {
-    struct json *snapshots = NULL;
+    CLEANUP_RESTIC_LISTING struct restic_listing snapshots = {0};
     struct restic_command r;
     struct str indexes;
     int64_t version = 0;
@@ -392,8 +378,8 @@ int restic_restore(const struct restic_call *c, struct restic_result *result, st
     if (rc < 0 || (rc = restic_list_snapshots(c, "--path=", c->path, result, &snapshots, err)) < 0)
         return rc;
     result->warning[0] = 0; /* other snapshots do not matter */
-    const struct json *snapshot =
-        restic_snapshots_get(snapshots, str_of(c->path), str_of(text(c, "snapshot")));
+    const struct restic_snapshot *snapshot =
+        restic_snapshots_get(&snapshots, str_of(c->path), str_of(text(c, "snapshot")));
     if (!snapshot)
         return err_set(err, E_NOT_FOUND,
                        "the snapshot %.8s of that claim is no longer in the repository %s: delete "
@@ -403,8 +389,7 @@ int restic_restore(const struct restic_call *c, struct restic_result *result, st
         return rc;
     struct restic_intercept intercept = {
         .prefix = arena_printf(c->arena, RESTIC_TARGET "%s", c->path),
-        .has_supplement =
-            str_is(json_str(json_at(json_get(snapshot, "paths"), 1)), RESTIC_SUPPLEMENT_PATH)};
+        .has_supplement = str_is(snapshot->second_path, RESTIC_SUPPLEMENT_PATH)};
     restic_command_init(&r, c, "restore")->disk_fd = RESTIC_SANDBOX_DISK_FD;
     r.intercept = &intercept;
     restic_command_add(&r, "--no-lock", "");
@@ -413,7 +398,7 @@ int restic_restore(const struct restic_call *c, struct restic_result *result, st
         restic_command_add(&r, "--sparse", "");
     if (text(c, "part")[0])
         add_part(&r, text(c, "part"));
-    restic_command_add(&r, "", json_path_cstr(snapshot, "id"));
+    restic_command_add(&r, "", snapshot->id.p);
     rc = restic_command_must_run(&r, err);
     if (rc == -E_NO_SPACE)
         return err_wrap(err, rc, "the files must fit beside the volume, so free space on its disk");

@@ -7,7 +7,7 @@
 
 #include "drivers/restic/lane.h"
 #include "drivers/restic/watchdog.h"
-#include "lib/codec/json.h"
+#include "lib/codec/restic_listing.h"
 
 #define RESTIC_CA_FILE RESTIC_LANE_TEMPORARY "/ca.pem" /* in the sandbox's work directory */
 #define RESTIC_TARGET  "/target"                       /* a restore puts its paths below this */
@@ -45,9 +45,10 @@ restic_step_fn restic_commit;
 restic_step_fn restic_expire;
 restic_step_fn restic_verify;
 
-/* Sets ret_snapshots to restic's list, for verify.c. option and value: a filter, or empty. */
+/* For verify.c. Replaces what the listing has, which begins zeroed. option and value: a filter, or
+ * empty. -E_LIMIT: there are too many. */
 int restic_list_snapshots(const struct restic_call *c, const char *option, const char *value,
-                          struct restic_result *result, struct json **ret_snapshots,
+                          struct restic_result *result, struct restic_listing *l,
                           struct err *err) MUST_CHECK;
 
 /* These change nothing in the repository, and take no lock, so that neither a stuck backup nor a

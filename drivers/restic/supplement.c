@@ -19,6 +19,8 @@
 #define MISSING  "some link targets that are not UTF-8, or trusted.* or security.* attributes, "
 
 enum { XATTR_BYTES = 64 * 1024 }; /* the kernel's limit, of the names and of a value */
+enum { GIB = 1024 * 1024 * 1024, STAT_BLOCK_BYTES = 512 };
+enum { MAX_HOLES_GIB = 256, MAX_HOLES_PER_BYTE = 10 }; /* their sum, with the volume's size */
 
 bool restic_supplement_has_text(struct str text)
 {
@@ -40,17 +42,23 @@ struct writer {
     struct buf records;
     struct restic_watchdog *watchdog;
     struct err *warning, *err;
-    char top[PATH_MAX];
+    int64_t hole_bytes, sparsest_hole_bytes;
+    char top[PATH_MAX], sparsest[PATH_MAX];
     char names[XATTR_BYTES], value[XATTR_BYTES];
 };
+
+/* Relative to the volume, in `buffer`; or NULL. */
+static const char *directory_of(const struct writer *w, int dir_fd, char buffer[PATH_MAX])
+{
+    return file_real_path(dir_fd, buffer, PATH_MAX) ? path_below(w->top, buffer) : NULL;
+}
 
 static void add_record(struct writer *w, int dir_fd, const char *file, const char *name,
                        size_t value_bytes)
 {
     char directory[PATH_MAX];
     const size_t before = buf_len(&w->records);
-    const char *below =
-        file_real_path(dir_fd, directory, sizeof directory) ? path_below(w->top, directory) : NULL;
+    const char *below = directory_of(w, dir_fd, directory);
     if (below) {
         buf_printf(&w->records, "%s%s%s%c%s%c", below, below[0] ? "/" : "", file, 0, name, 0);
         char *encoded = buf_reserve(&w->records, base64_encoded_size(value_bytes));
@@ -62,6 +70,33 @@ static void add_record(struct writer *w, int dir_fd, const char *file, const cha
     buf_truncate(&w->records, before);
     if (!w->warning->code)
         err_set(w->warning, E_LIMIT, MISSING "do not fit into the backup, from %.200s on", file);
+}
+
+/* restic reads a file once for each of its names. */
+static void add_holes(struct writer *w, int dir_fd, const char *file, const struct stat *st)
+{
+    char directory[PATH_MAX];
+    const int64_t bytes = st->st_size - st->st_blocks * STAT_BLOCK_BYTES;
+    if (bytes > 0 && __builtin_add_overflow(w->hole_bytes, bytes, &w->hole_bytes))
+        w->hole_bytes = INT64_MAX;
+    if (bytes <= w->sparsest_hole_bytes)
+        return;
+    const char *below = directory_of(w, dir_fd, directory);
+    w->sparsest_hole_bytes = bytes;
+    str_shorten_format(w->sparsest, sizeof w->sparsest, "%s%s%s", below ? below : "...",
+                       !below || below[0] ? "/" : "", file);
+}
+
+static int check_holes(const struct writer *w, int64_t size_bytes, struct err *err)
+{
+    const int64_t max_gib = MAX_HOLES_GIB + size_bytes / (GIB / MAX_HOLES_PER_BYTE);
+    if (w->hole_bytes / GIB <= max_gib)
+        return 0;
+    return err_set(err, E_LIMIT,
+                   "its sparse files have %lld GiB of holes, and a backup reads at most %lld GiB: "
+                   "shrink or remove them, or enlarge the claim. The largest has %lld GiB: %s",
+                   (long long)(w->hole_bytes / GIB), (long long)max_gib,
+                   (long long)(w->sparsest_hole_bytes / GIB), w->sparsest);
 }
 
 /* A file may vanish. restic reports one that cannot be read. */
@@ -77,6 +112,8 @@ static int add_entry(void *ctx, int dir_fd, const char *file)
         !str_format(path, sizeof path, "%s/%s", path_of_fd(dir_fd, directory), file) ||
         S_ISSOCK(st.st_mode))
         return 0;
+    if (S_ISREG(st.st_mode))
+        add_holes(w, dir_fd, file, &st);
     if (S_ISLNK(st.st_mode) && (n = readlinkat(dir_fd, file, w->value, sizeof w->value)) > 0 &&
         restic_supplement_has_text(str_make(w->value, (size_t)n)))
         add_record(w, dir_fd, file, "", (size_t)n);
@@ -93,8 +130,8 @@ static bool is_left_to_restic(int error)
     return error != ENOMEM && error != EMFILE && error != ENFILE;
 }
 
-int restic_supplement_write(int volume_fd, int out_fd, struct restic_watchdog *watchdog,
-                            struct err *warning, struct err *err)
+int restic_supplement_write(int volume_fd, int64_t size_bytes, int out_fd,
+                            struct restic_watchdog *watchdog, struct err *warning, struct err *err)
 {
     CLEANUP_FREE struct writer *w = mem_alloc(sizeof *w);
     if (!w)
@@ -104,12 +141,13 @@ int restic_supplement_write(int volume_fd, int out_fd, struct restic_watchdog *w
     w->watchdog = watchdog;
     w->warning = warning;
     w->err = err;
+    w->hole_bytes = w->sparsest_hole_bytes = 0;
     buf_init(&w->records, RESTIC_SUPPLEMENT_MAX_BYTES - sizeof LEFT_OUT);
     const struct path_walk how = {.visit = add_entry, .skips = is_left_to_restic, .ctx = w};
     int rc = add_entry(w, volume_fd, ".");
     if (rc >= 0 && (rc = path_walk(volume_fd, ".", &how)) < 0 && rc != -E_CLOSED)
         err_set(err, -rc, "cannot read the volume: %s", err_text(rc));
-    if (rc == 0)
+    if (rc == 0 && (rc = check_holes(w, size_bytes, err)) == 0)
         rc = fd_write_all(out_fd, buf_str(&w->records), err);
     if (rc == 0 && warning->code)
         rc = fd_write_all(out_fd, STR(LEFT_OUT), err);

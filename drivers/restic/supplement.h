@@ -24,9 +24,11 @@ enum { RESTIC_SUPPLEMENT_MAX_BYTES = 16 * 1024 * 1024 };
 bool restic_supplement_has_text(struct str text);
 bool restic_supplement_has_xattr(const char *name);
 
-/* Appends the volume's records. `warning` is set if some are left out. */
-int restic_supplement_write(int volume_fd, int out_fd, struct restic_watchdog *watchdog,
-                            struct err *warning, struct err *err) MUST_CHECK;
+/* Appends the volume's records. `warning` is set if some are left out. -E_LIMIT: its files have far
+ * more holes than size_bytes. restic would read them for hours, while all other backups wait. */
+int restic_supplement_write(int volume_fd, int64_t size_bytes, int out_fd,
+                            struct restic_watchdog *watchdog, struct err *warning,
+                            struct err *err) MUST_CHECK;
 
 /* Applies those of `part` ("": all) to the restored files in staging_fd, which stands for the
  * directory that holds the part. `warning` is set if some are malformed or cannot be applied. It

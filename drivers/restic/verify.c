@@ -213,14 +213,14 @@ static void describe(const struct verification *v, const struct err *failure,
 static int find_lost_backups(const struct restic_call *c, struct restic_result *result,
                              struct err *err)
 {
-    struct json *snapshots = NULL;
+    CLEANUP_RESTIC_LISTING struct restic_listing snapshots = {0};
     if (!json_count(json_get(c->job, "stored")))
         return 0;
     const int rc = restic_list_snapshots(
         c, "--tag=" RESTIC_TAG_CLUSTER, json_path_cstr(c->job, "cluster"), result, &snapshots, err);
     if (rc < 0)
         return rc;
-    const struct json *lost = restic_backups_lost(c->arena, snapshots, c->job);
+    const struct json *lost = restic_backups_lost(c->arena, &snapshots, c->job);
     const struct json *first = json_first(lost);
     if (!lost)
         return err_set(err, E_NOMEM, "out of memory");

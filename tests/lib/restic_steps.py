@@ -18,18 +18,24 @@ PASSWORD = "a password"
 
 
 @contextlib.contextmanager
+def as_restic(program: Path) -> Iterator[None]:
+    installed = next(filter(os.path.exists, ("/usr/local/bin/restic", "/usr/bin/restic")))
+    subprocess.run(["mount", "--bind", program, installed], check=True)
+    try:
+        yield
+    finally:
+        subprocess.run(["umount", "--lazy", installed], check=True)
+
+
+@contextlib.contextmanager
 def the_appliances_restic(directory: Path) -> Iterator[None]:
     """In place of the host's."""
     packed = sorted(Path(cluster.TOP, "build/deps").glob("firmware-*/restic/usr/bin/restic.zst"), key=os.path.getmtime)
     if not packed:
         raise Skip("`make image` has not fetched restic")
-    installed = next(filter(os.path.exists, ("/usr/local/bin/restic", "/usr/bin/restic")))
     subprocess.run(["zstd", "-qdf", packed[-1], "-o", directory / "restic"], check=True)
-    subprocess.run(["mount", "--bind", directory / "restic", installed], check=True)
-    try:
+    with as_restic(directory / "restic"):
         yield
-    finally:
-        subprocess.run(["umount", "--lazy", installed], check=True)
 
 
 def restic_version() -> int:
@@ -73,7 +79,8 @@ class Machine:
 
     def next_run(self) -> Result:
         self.runs += 1
-        return {"time": f"2030-01-{self.runs:02}T00:00:00Z", "attempt": os.urandom(8).hex(), "copiedSeconds": 1_000_000_000 + self.runs}
+        self.job["time"] = f"2030-01-{self.runs:02}T00:00:00Z"
+        return {"time": self.job["time"], "attempt": os.urandom(8).hex(), "copiedSeconds": 1_000_000_000 + self.runs}
 
     def source(self, claim: str) -> Result:
         return {"claim": claim, "volume": claim, "path": str(self.volume(claim))}

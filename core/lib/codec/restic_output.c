@@ -33,6 +33,19 @@ static const struct json *object_of(struct arena *a, struct str line)
                                                                                        : NULL;
 }
 
+/* Older versions print an error's fields instead of its text. Most errors have none. */
+static struct str describe_textless_error(struct arena *a, const struct json *object)
+{
+    const char *item = json_path_cstr(object, "item");
+    const int64_t number = json_path_i64(object, "error.Err", 0);
+    if (number)
+        return str_of(arena_printf(a, "cannot read %s: errno %lld", item, (long long)number));
+    return str_of(arena_printf(a,
+                               "cannot back up %s, and this version of restic does not say why. "
+                               "The repository may be damaged: see the result of its verification",
+                               item));
+}
+
 /* With --json, some versions wrap some messages. */
 static struct str message_of(struct arena *a, struct str line)
 {
@@ -40,6 +53,8 @@ static struct str message_of(struct arena *a, struct str line)
     struct str text = json_path_str(object, "message"), first = STR("");
     if (!text.n)
         text = json_path_str(object, "error.message");
+    if (!text.n && str_is(json_path_str(object, "message_type"), "error"))
+        text = describe_textless_error(a, object);
     if (!text.n)
         text = line;
     return str_split(&text, '\n', &first) ? str_trim(first) : first;

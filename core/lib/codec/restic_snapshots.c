@@ -4,10 +4,7 @@
 #include <stdlib.h>
 
 #include "lib/base/map.h"
-#include "lib/codec/restic_output.h"
 #include "lib/codec/time.h"
-
-enum { SHORT_ID_BYTES = 8 };
 
 /* ---- tags ---- */
 
@@ -37,7 +34,8 @@ struct json *restic_commit_added_tags(struct arena *a, const struct json *job)
     struct json *tags = json_new(a, JSON_ARRAY);
     const char *ids = "";
     for (const struct json *id = json_first(json_get(job, "snapshots")); id && ids; id = id->next)
-        ids = arena_printf(a, "%s%s%.*s", ids, ids[0] ? "+" : "", SHORT_ID_BYTES, json_cstr(id));
+        ids = arena_printf(a, "%s%s%.*s", ids, ids[0] ? "+" : "", RESTIC_SHORT_ID_BYTES,
+                           json_cstr(id));
     add_tag(a, tags, RESTIC_TAG_BACKUP, json_path_cstr(job, "backup"));
     add_tag(a, tags, RESTIC_TAG_TIME, json_path_cstr(job, "time"));
     add_tag(a, tags, RESTIC_TAG_COMMITS, ids);
@@ -60,45 +58,17 @@ const char *restic_claim_path(struct arena *a, struct str namespace, struct str 
     return arena_printf(a, "/volumes/" STR_FMT "/" STR_FMT, STR_ARG(namespace), STR_ARG(claim));
 }
 
-static const struct json *find_tag(const struct json *snapshot, const char *prefix)
+const struct restic_snapshot *restic_snapshots_get(const struct restic_listing *l, struct str path,
+                                                   struct str id)
 {
-    const struct json *tag = json_first(json_get(snapshot, "tags"));
-    while (tag && !str_starts(json_str(tag), str_of(prefix)))
-        tag = tag->next;
-    return tag;
-}
-
-static struct str tag_value(const struct json *snapshot, const char *prefix)
-{
-    const struct str tag = json_str(find_tag(snapshot, prefix));
-    return tag.n ? str_make(tag.p + strlen(prefix), tag.n - strlen(prefix)) : tag;
-}
-
-static struct str path_of(const struct json *snapshot)
-{
-    return json_str(json_first(json_get(snapshot, "paths")));
-}
-
-/* `restic rewrite` and `restic repair` also set `original`, but they change the files. */
-static bool is_commit_of(const struct json *snapshot, struct str id)
-{
-    return restic_is_snapshot_id(id) && str_eq(json_path_str(snapshot, "original"), id) &&
-           str_find(tag_value(snapshot, RESTIC_TAG_COMMITS), str_make(id.p, SHORT_ID_BYTES)) >= 0;
-}
-
-const struct json *restic_snapshots_get(const struct json *snapshots, struct str path,
-                                        struct str id)
-{
-    const struct json *replacement = NULL;
-    if (!restic_is_snapshot_id(id))
-        return NULL;
-    for (const struct json *o = json_first(snapshots); o; o = o->next) {
-        if (!str_eq(path_of(o), path) || !restic_is_snapshot_id(json_path_str(o, "id")))
+    const struct restic_snapshot *replacement = NULL;
+    for (const struct restic_snapshot *s = l->first; s && id.n; s = s->next) {
+        if (!str_eq(s->path, path))
             continue;
-        if (str_eq(json_path_str(o, "id"), id))
-            return o;
-        if (is_commit_of(o, id))
-            replacement = o;
+        if (str_eq(s->id, id))
+            return s;
+        if (str_eq(s->original, id))
+            replacement = s;
     }
     return replacement;
 }
@@ -117,7 +87,7 @@ struct attempt {
 };
 
 struct snapshot {
-    const struct json *json;
+    const struct restic_snapshot *listed;
     struct str id, path, volume;
     struct str cluster, backup, time; /* its run; the last two are empty if unknown */
     struct str attempt_id;
@@ -129,30 +99,17 @@ struct snapshot {
 };
 
 struct repository {
+    struct arena arena;
     struct snapshot **at;
     size_t count;
 };
 
-/* False for a snapshot that is no volume backup. */
-static bool read_snapshot(const struct json *o, struct snapshot *s)
+static void repository_done(struct repository *r)
 {
-    struct str attempt = tag_value(o, RESTIC_TAG_ATTEMPT);
-    *s = (struct snapshot){.json = o,
-                           .id = json_path_str(o, "id"),
-                           .path = path_of(o),
-                           .volume = tag_value(o, RESTIC_TAG_VOLUME),
-                           .cluster = tag_value(o, RESTIC_TAG_CLUSTER),
-                           .backup = tag_value(o, RESTIC_TAG_BACKUP),
-                           .time = tag_value(o, RESTIC_TAG_TIME),
-                           .attempt_id = json_path_str(o, "time")};
-    s->committed = s->backup.n && s->time.n;
-    if (!s->committed)
-        s->backup = s->time = STR("");
-    if (attempt.n && str_split(&attempt, '/', &s->attempt_id) && !s->committed &&
-        str_split(&attempt, '/', &s->backup))
-        str_split(&attempt, '/', &s->time);
-    return restic_is_snapshot_id(s->id) && (s->committed || find_tag(o, RESTIC_TAG_UNFINISHED));
+    arena_done(&r->arena);
 }
+
+#define CLEANUP_REPOSITORY __attribute__((cleanup(repository_done)))
 
 typedef int compare_fn(const struct snapshot *x, const struct snapshot *y);
 
@@ -259,14 +216,13 @@ static void describe_attempt(struct attempt *attempt, struct snapshot *const *at
     attempt->first = at[0];
     for (size_t i = 0; i < count; i++) {
         struct snapshot *s = at[i];
-        const int64_t read_s = time_text_ms(json_path_str(s->json, "time"), 0) / 1000;
         s->attempt = attempt;
         s->next = i + 1 < count ? at[i + 1] : NULL;
-        if (read_s > attempt->read_s)
-            attempt->read_s = read_s;
+        if (s->listed->read_s > attempt->read_s)
+            attempt->read_s = s->listed->read_s;
         attempt->committed |= s->committed;
-        attempt->incomplete |= find_tag(s->json, RESTIC_TAG_INCOMPLETE) != NULL;
-        attempt->retry |= find_tag(s->json, RESTIC_TAG_RETRY) != NULL;
+        attempt->incomplete |= s->listed->incomplete;
+        attempt->retry |= s->listed->retry;
         claim_is_committed |= s->committed;
         if (i + 1 < count && str_eq(s->path, at[i + 1]->path))
             continue;
@@ -293,17 +249,30 @@ static void choose_points(struct repository *r)
 }
 
 /* Leaves the snapshots sorted by claim, with the newest run first. */
-static bool read_repository(struct arena *a, const struct json *snapshots, struct repository *r)
+static bool read_repository(const struct restic_listing *l, struct repository *r)
 {
-    const size_t capacity = (size_t)json_count(snapshots) + 1;
-    struct snapshot *next = arena_alloc(a, capacity * sizeof *next);
-    struct attempt *attempts = arena_zalloc(a, capacity * sizeof *attempts);
-    *r = (struct repository){.at = arena_alloc(a, capacity * sizeof(struct snapshot *))};
+    const size_t capacity = l->count + 1;
+    arena_init(&r->arena, l->arena.cap_bytes);
+    struct snapshot *next = arena_alloc(&r->arena, capacity * sizeof *next);
+    struct attempt *attempts = arena_zalloc(&r->arena, capacity * sizeof *attempts);
+    r->at = arena_alloc(&r->arena, capacity * sizeof(struct snapshot *));
+    r->count = 0;
     if (!next || !attempts || !r->at)
         return false;
-    for (const struct json *o = json_first(snapshots); o; o = o->next)
-        if (read_snapshot(o, next))
-            r->at[r->count++] = next++;
+    for (const struct restic_snapshot *s = l->first; s; s = s->next) {
+        if (!s->committed && !s->unfinished) /* it is no volume backup */
+            continue;
+        *next = (struct snapshot){.listed = s,
+                                  .id = s->id,
+                                  .path = s->path,
+                                  .volume = s->volume,
+                                  .cluster = s->cluster,
+                                  .backup = s->backup,
+                                  .time = s->time,
+                                  .attempt_id = s->attempt_id,
+                                  .committed = s->committed};
+        r->at[r->count++] = next++;
+    }
     sort(r, by_attempt_then_claim);
     infer_runs(r);
     sort(r, by_attempt_then_claim);
@@ -330,8 +299,7 @@ static struct json *describe_point(struct arena *a, const struct snapshot *s)
     char read[TIME_TEXT];
     time_format(s->attempt->read_s * 1000000, read);
     put_text(a, point, "snapshot", s->id);
-    if (is_commit_of(s->json, json_path_str(s->json, "original")))
-        put_text(a, point, "original", json_path_str(s->json, "original"));
+    put_text(a, point, "original", s->listed->original);
     put_text(a, point, "cluster", s->cluster);
     put_text(a, point, "backupName", s->backup);
     put_text(a, point, "time", s->time);
@@ -363,11 +331,11 @@ static size_t put_claims(struct arena *a, struct json *point, const struct snaps
     return json_count(json_get(point, "claims"));
 }
 
-struct json *restic_points(struct arena *a, const struct json *snapshots, struct str path)
+struct json *restic_points(struct arena *a, const struct restic_listing *l, struct str path)
 {
     struct json *points = json_new(a, JSON_ARRAY);
-    struct repository r;
-    if (!read_repository(a, snapshots, &r))
+    CLEANUP_REPOSITORY struct repository r;
+    if (!read_repository(l, &r))
         return NULL;
     for (size_t i = 0, named = 0; i < r.count; i++) {
         const struct snapshot *s = r.at[i];
@@ -380,13 +348,13 @@ struct json *restic_points(struct arena *a, const struct json *snapshots, struct
     return a->failed ? NULL : points;
 }
 
-struct json *restic_backups_lost(struct arena *a, const struct json *snapshots,
+struct json *restic_backups_lost(struct arena *a, const struct restic_listing *l,
                                  const struct json *job)
 {
     struct json *lost = json_new(a, JSON_ARRAY);
-    struct repository r;
+    CLEANUP_REPOSITORY struct repository r;
     struct map newest = {0}; /* points, by their paths */
-    int rc = read_repository(a, snapshots, &r) ? 0 : -E_NOMEM;
+    int rc = read_repository(l, &r) ? 0 : -E_NOMEM;
     for (size_t i = 0; i < r.count && rc == 0; i++) {
         struct snapshot *s = r.at[i];
         if (s->point == s && !map_has(&newest, s->path) &&
@@ -408,8 +376,11 @@ struct json *restic_backups_lost(struct arena *a, const struct json *snapshots,
 /* ---- retention ---- */
 
 /* The newest complete point stays, because it has the files that are unreadable since. */
-static void expire_points(struct repository *r, struct str cluster, struct str backup, int64_t keep)
+static void expire_points(struct repository *r, const struct json *job)
 {
+    const struct str cluster = json_path_str(job, "cluster"), backup = json_path_str(job, "backup");
+    const struct str present = json_path_str(job, "time");
+    const int64_t keep = json_path_i64(job, "keep", 0);
     sort(r, by_volume_then_newest);
     for (size_t first = 0, end; first < r->count; first = end) {
         int64_t newer = 0;
@@ -417,7 +388,8 @@ static void expire_points(struct repository *r, struct str cluster, struct str b
         end = group_end(r, first, compare_volumes);
         for (size_t i = first; i < end; i++) {
             struct snapshot *s = r->at[i];
-            if (s->point != s || !str_eq(s->cluster, cluster) || !str_eq(s->backup, backup))
+            if (s->point != s || !str_eq(s->cluster, cluster) || !str_eq(s->backup, backup) ||
+                str_cmp(s->time, present) > 0)
                 continue;
             s->expired = keep > 0 && newer >= keep && (has_complete || s->attempt->incomplete);
             has_complete |= !s->attempt->incomplete;
@@ -434,19 +406,28 @@ static bool can_be_forgotten(const struct snapshot *s)
     return s->attempt->indivisible ? !s->attempt->needed : s->point->expired;
 }
 
-struct json *restic_snapshots_expired(struct arena *a, const struct json *snapshots,
-                                      struct str cluster, struct str backup, int64_t keep)
+/* A restore may have chosen it before its commit. */
+static bool is_being_restored(const struct snapshot *s, const struct json *job)
+{
+    const struct json *ids = json_get(job, "restoring");
+    return json_get_str(ids, s->id) ||
+           (s->listed->original.n && json_get_str(ids, s->listed->original));
+}
+
+struct json *restic_snapshots_expired(struct arena *a, const struct restic_listing *l,
+                                      const struct json *job)
 {
     struct json *ids = json_new(a, JSON_ARRAY);
-    struct repository r;
-    if (!read_repository(a, snapshots, &r))
+    CLEANUP_REPOSITORY struct repository r;
+    if (!read_repository(l, &r))
         return NULL;
-    expire_points(&r, cluster, backup, keep);
+    expire_points(&r, job);
     for (size_t i = 0; i < r.count; i++)
         if (r.at[i]->point && !r.at[i]->point->expired)
             r.at[i]->attempt->needed = true;
     for (size_t i = 0; i < r.count; i++)
-        if (str_eq(r.at[i]->cluster, cluster) && can_be_forgotten(r.at[i]))
+        if (str_eq(r.at[i]->cluster, json_path_str(job, "cluster")) && can_be_forgotten(r.at[i]) &&
+            !is_being_restored(r.at[i], job))
             json_append(a, ids, json_new_str(a, r.at[i]->id));
     return a->failed ? NULL : ids;
 }

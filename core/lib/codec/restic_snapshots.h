@@ -1,7 +1,7 @@
 /*
  * What the snapshots of a volume repository mean: their tags, the points to which a claim can be
- * restored, and what to forget. No I/O. `snapshots` is the whole array of `restic snapshots
- * --json`, of which id, original, time, paths and tags are read. NULL results mean out of memory.
+ * restored, and what to forget. No I/O. A call takes, until it returns, about half as much memory
+ * as the listing. NULL results mean out of memory.
  *
  * A run is one file of a Backup: its cluster, name and time. An attempt is one copy, for a run, of
  * the volumes that share a pod. It has a snapshot for each, whose own time is that of its data.
@@ -19,18 +19,7 @@
 #ifndef CODEC_RESTIC_SNAPSHOTS_H
 #define CODEC_RESTIC_SNAPSHOTS_H
 
-#include "lib/codec/json.h"
-
-#define RESTIC_TAG_UNFINISHED "unfinished"
-#define RESTIC_TAG_CLUSTER    "cluster="
-#define RESTIC_TAG_VOLUME     "volume="  /* the PersistentVolume */
-#define RESTIC_TAG_ATTEMPT    "attempt=" /* ID/BACKUP/TIME */
-#define RESTIC_TAG_RETRY      "retry"    /* an earlier attempt of that run has failed */
-/* The commit adds these. */
-#define RESTIC_TAG_BACKUP     "backup="
-#define RESTIC_TAG_TIME       "time="      /* of the Backup's file, RFC 3339 in UTC */
-#define RESTIC_TAG_COMMITS    "commits="   /* the short IDs that it replaces, joined by `+` */
-#define RESTIC_TAG_INCOMPLETE "incomplete" /* some files were unreadable */
+#include "lib/codec/restic_listing.h"
 
 /* These return arrays of tags. `job` has the arguments of machine/init/operations/restic.h. */
 struct json *restic_backup_tags(struct arena *a, const struct json *job);
@@ -48,28 +37,31 @@ const char *restic_claim_path(struct arena *a, struct str namespace, struct str 
  * If the attempt has several claims of the path's namespace, `claims` maps their names to their
  * snapshots. Only the newest points have it, until they name RESTIC_POINTS_MAX_CLAIMS in all. */
 enum { RESTIC_POINTS_MAX_CLAIMS = 2048 };
-struct json *restic_points(struct arena *a, const struct json *snapshots, struct str path);
+struct json *restic_points(struct arena *a, const struct restic_listing *l, struct str path);
 
 /* Those of the job's `stored` backups, each {namespace, name, time}, whose claim has no point of
  * the job's cluster and Backup of that run or a later one. */
-struct json *restic_backups_lost(struct arena *a, const struct json *snapshots,
+struct json *restic_backups_lost(struct arena *a, const struct restic_listing *l,
                                  const struct json *job);
 
 /* The snapshot of that path with that ID. If a commit has replaced it since it was listed, its
  * replacement, which has the same files. NULL if it is gone. */
-const struct json *restic_snapshots_get(const struct json *snapshots, struct str path,
-                                        struct str id);
+const struct restic_snapshot *restic_snapshots_get(const struct restic_listing *l, struct str path,
+                                                   struct str id);
 
 /*
- * The IDs to forget next, only of that cluster. Forget them, and call this again with the rest
+ * The IDs to forget next, only of the job's cluster. Forget them, and call this again with the rest
  * until the array is empty. Forgetting any part of it changes no point that stays. No attempt of
  * the cluster may be in progress.
  *
  * Attempts that are not committed go. So do the Backup's snapshots, except those of the newest
  * `keep` points of each claim and volume (0: all) and of its newest complete point. A snapshot
- * stays longer if another claim's point depends on it.
+ * stays longer if another claim's point depends on it, or if it is a key of `restoring`.
+ *
+ * `time` is the Backup's present run. A point of a later run neither counts nor expires, because a
+ * clock is or was wrong: it may be the stale one, or, if the clock is behind now, the good one.
  */
-struct json *restic_snapshots_expired(struct arena *a, const struct json *snapshots,
-                                      struct str cluster, struct str backup, int64_t keep);
+struct json *restic_snapshots_expired(struct arena *a, const struct restic_listing *l,
+                                      const struct json *job);
 
 #endif

@@ -4,6 +4,7 @@
 
 import concurrent.futures
 import contextlib
+import json
 import os
 import shutil
 import stat
@@ -20,7 +21,7 @@ import fuse_share  # noqa: E402
 import hosts  # noqa: E402
 import steps  # noqa: E402
 from pods import same  # noqa: E402
-from restic_steps import Machine, Result, restic_version, result_of, the_appliances_restic  # noqa: E402
+from restic_steps import Machine, Result, as_restic, restic_version, result_of, the_appliances_restic  # noqa: E402
 from s3_directory import SILENCE, Fault  # noqa: E402
 from waiting import until  # noqa: E402
 
@@ -80,6 +81,49 @@ def an_unreadable_bucket_is_not_taken_for_an_empty_one(top: Path) -> None:
     same(m.points("a"), [])
     m.server.fail(lambda method, key: (403, "denied"))
     assert "Access Denied" in m.attempt("list", claim="a")["error"]
+
+
+def backups_outlast_a_clock_that_was_ahead(top: Path) -> None:
+    m = Machine(top)
+    for m.runs in 20, 0, 1:
+        m.back_up("a")
+        m.step("expire", keep=1)
+    same([point["time"][:10] for point in m.points("a")], ["2030-01-21", "2030-01-02"])
+
+
+FAKE_RESTIC = """#!/usr/bin/bash
+case $1 in
+version) echo restic 0.17.0 ;;
+snapshots) cat /repository/listing ;;
+forget) printf '%s\\n' "${@:3}" >>/repository/forgotten ;;
+esac
+"""
+
+
+def retention_reads_a_long_listing(top: Path) -> None:
+    """10,000 claims, two in each pod, with 14 backups each."""
+    def snapshot(day: int, claim: int) -> Result:
+        time, original = f"2030-01-{day:02}T00:00:00Z", f"{day:02}{claim:06}" * 8
+        tags = [f"cluster={cluster}", f"volume=pvc-{claim:036}", f"attempt={day:08}{claim // 2:08}/daily/{time}", "backup=daily", f"time={time}",
+                f"commits={original[:8]}"]
+        return {"time": time, "tree": 64 * "0", "parent": 64 * "0", "paths": [f"/volumes/shop/data-of-the-application-{claim}"], "tags": tags,
+                "summary": {"padding": 400 * "x"}, "original": original, "id": f"{day:032}{claim:032}"}
+    m, cluster, claims = Machine(top), 36 * "c", range(10_000)
+    m.job |= {"cluster": cluster, "time": "2030-01-14T00:00:00Z"}
+    m.repository.mkdir()
+    with open(m.repository / "listing", "w") as listing:
+        listing.writelines(("," if day > 1 or claim else "[") + json.dumps(snapshot(day, claim)) for day in range(1, 15) for claim in claims)
+        listing.write("]\n")
+    (fake := m.top / "restic").write_text(FAKE_RESTIC)
+    fake.chmod(0o755)
+    with as_restic(fake):
+        m.step("expire", keep=1)
+        assert sorted((m.repository / "forgotten").read_text().split()) == [f"{day:032}{claim:032}" for day in range(1, 14) for claim in claims]
+        same(m.step("verify", stored=[{"namespace": "shop", "name": "data-of-the-application-7", "time": m.job["time"]}]), {"damaged": False})
+        listed = m.step("list", claim="data-of-the-application-7")
+        same(([len(point["claims"]) for point in listed["points"]], listed.get("warning")), (14 * [2], None))
+        same(m.attempt("expire", keep=1, memoryMiB=128)["error"], "the list of snapshots needs more than 32 MiB: raise spec.volumes.memoryMiB")
+    shutil.rmtree(m.top)
 
 
 # ---- what comes back ----
@@ -167,6 +211,20 @@ def a_sparse_file_needs_no_more_space_than_it_had(top: Path) -> None:
         assert (staged / "image").read_bytes() == image.read_bytes()
 
 
+def a_volume_with_too_many_holes_is_refused(top: Path) -> None:
+    m = Machine(top)
+    m.repository.mkdir()
+    (m.volume("a") / "images").mkdir()
+    for name, gib in ("one", 80), (f"images/{LATIN_1}", 120), ("three", 76):
+        with open(m.volume("a") / name, "wb") as f:
+            f.truncate(gib << 30)
+    error = m.attempt("backup", **m.next_run(), **m.source("a"), sizeBytes=1 << 30)["error"]
+    assert error.startswith("the claim a: its sparse files have 276 GiB of holes, and a backup reads at most 266 GiB: shrink or remove them, "
+                            "or enlarge the claim. The largest has 120 GiB: images/caf"), error
+    error = m.attempt("backup", **m.next_run(), **m.source("a"), sizeBytes=2 << 30)["error"]
+    assert error.startswith("restic backup: "), error  # it has no repository
+
+
 # ---- damage ----
 
 def flip_a_bit(path: Path) -> None:
@@ -227,6 +285,15 @@ def a_flipped_bit_in_a_bucket_is_reported_until_it_is_gone(top: Path) -> None:
     is_found(m, f"delete its object snapshots/{snapshot.name[:10]}")
     listed = m.step("list", claim="a")
     assert len(listed["points"]) == 1 and "corrupt snapshot" in listed["warning"], listed
+
+
+def a_backup_that_meets_damage_says_so_in_words(top: Path) -> None:
+    m = with_photo(top)
+    m.step("stop", lane="write")
+    for pack in m.files("data"):
+        pack.write_bytes(bytes(pack.stat().st_size))
+    error = m.attempt("backup", **m.next_run(), **m.source("a"))["error"]
+    assert "{" not in error and "repository" in error, error
 
 
 def a_deleted_snapshot_is_damage_until_the_next_backup(top: Path) -> None:
@@ -427,7 +494,9 @@ STEPS: list[Callable[[Path], None]] = [
     no_data_is_pruned_during_a_restore, a_run_reads_each_snapshot_once_and_leaves_no_cache, stuck_steps_fail_with_what_the_server_said,
     a_prune_that_has_failed_is_repeated, a_restore_survives_the_prune_of_another_node, a_list_survives_the_removal_of_a_snapshot,
     a_snapshot_that_is_being_restored_does_not_expire, a_deleted_snapshot_is_damage_until_the_next_backup,
-    a_step_on_a_hung_file_system_can_be_stopped, a_step_on_a_hung_file_system_has_a_deadline, attributes_are_set_with_the_documented_rights]
+    a_step_on_a_hung_file_system_can_be_stopped, a_step_on_a_hung_file_system_has_a_deadline, attributes_are_set_with_the_documented_rights,
+    backups_outlast_a_clock_that_was_ahead, retention_reads_a_long_listing, a_volume_with_too_many_holes_is_refused,
+    a_backup_that_meets_damage_says_so_in_words]
 
 
 def main() -> int:

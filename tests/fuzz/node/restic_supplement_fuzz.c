@@ -138,8 +138,8 @@ static void run(struct str input)
     const bool is_truncated = fields % 3 || (input.n && !is_separator(input.p[input.n - 1]));
     const bool has_warned = apply(open_records(input), volume, part);
     ASSERT(has_warned || !is_truncated);
-    ASSERT(restic_supplement_write(volume, written, &(struct restic_watchdog){0}, &warning, &err) ==
-           0);
+    ASSERT(restic_supplement_write(volume, 0, written, &(struct restic_watchdog){0}, &warning,
+                                   &err) == 0);
     ASSERT(!warning.code && !apply(written, copy, ""));
     ASSERT(hash_tree(copy) == hash_tree(volume));
     ASSERT(hash_outside(outside) == before);

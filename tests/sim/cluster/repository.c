@@ -63,12 +63,13 @@ static enum object_outcome remove_object(const struct repository_step *s, struct
     return outcome;
 }
 
-static struct json *list_snapshots(const struct repository *r, struct arena *a)
+static void list_snapshots(const struct repository *r, struct restic_listing *ret_listing)
 {
-    struct json *list = json_new(a, JSON_ARRAY);
-    for (const struct snapshot *s = r->snapshots; s; s = s->next)
-        json_append(a, list, json_clone(a, s->json));
-    return list;
+    restic_listing_init(ret_listing, SCRATCH_BYTES);
+    for (const struct snapshot *s = r->snapshots; s; s = s->next) {
+        const int rc = restic_listing_add(ret_listing, s->json);
+        ASSERT(rc == 0);
+    }
 }
 
 /* ---- steps ---- */
@@ -153,39 +154,38 @@ static bool forget(const struct repository_step *s, struct arena *a, const struc
 
 bool repository_expire(const struct repository_step *s)
 {
+    ASSERT(json_path_str(s->job, "time").n);
     for (;;) {
-        CLEANUP_ARENA struct arena a;
-        arena_init(&a, SCRATCH_BYTES);
-        const struct json *ids = restic_snapshots_expired(
-            &a, list_snapshots(s->repository, &a), json_path_str(s->job, "cluster"),
-            json_path_str(s->job, "backup"), json_path_i64(s->job, "keep", 0));
+        CLEANUP_RESTIC_LISTING struct restic_listing l;
+        list_snapshots(s->repository, &l);
+        const struct json *ids = restic_snapshots_expired(&l.arena, &l, s->job);
         ASSERT(ids);
         if (!json_count(ids))
             return true;
-        if (!forget(s, &a, ids))
+        if (!forget(s, &l.arena, ids))
             return false;
     }
 }
 
 struct json *repository_points(const struct repository_step *s)
 {
-    CLEANUP_ARENA struct arena a;
-    arena_init(&a, SCRATCH_BYTES);
-    return json_clone(s->arena, restic_points(&a, list_snapshots(s->repository, &a), path_of(s)));
+    CLEANUP_RESTIC_LISTING struct restic_listing l;
+    list_snapshots(s->repository, &l);
+    return restic_points(s->arena, &l, path_of(s));
 }
 
 bool repository_lacks_backup(const struct repository_step *s)
 {
-    CLEANUP_ARENA struct arena a;
-    arena_init(&a, SCRATCH_BYTES);
-    return json_count(restic_backups_lost(&a, list_snapshots(s->repository, &a), s->job)) > 0;
+    CLEANUP_RESTIC_LISTING struct restic_listing l;
+    list_snapshots(s->repository, &l);
+    return json_count(restic_backups_lost(&l.arena, &l, s->job)) > 0;
 }
 
 const struct snapshot *repository_find(const struct repository_step *s)
 {
-    CLEANUP_ARENA struct arena a;
-    arena_init(&a, SCRATCH_BYTES);
-    const struct json *found = restic_snapshots_get(list_snapshots(s->repository, &a), path_of(s),
-                                                    json_path_str(s->job, "snapshot"));
-    return find(s->repository, json_path_str(found, "id"));
+    CLEANUP_RESTIC_LISTING struct restic_listing l;
+    list_snapshots(s->repository, &l);
+    const struct restic_snapshot *found =
+        restic_snapshots_get(&l, path_of(s), json_path_str(s->job, "snapshot"));
+    return found ? find(s->repository, found->id) : NULL;
 }

@@ -231,6 +231,7 @@ static int back_up(struct step *s)
     const char *path = argument(s, "path");
     if (!*world_list(s->machine, path))
         return err_set(&s->err, E_NOT_FOUND, "%s does not exist", path);
+    ASSERT(json_path_i64(s->on.job, "sizeBytes", 0) > 0);
     const struct restic_record record = {.attempt = attempt_of(s->machine, path),
                                          .machine = s->machine,
                                          .repository = repository_name(s),

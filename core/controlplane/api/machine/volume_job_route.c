@@ -7,7 +7,7 @@
  *   always    cluster, and members: the stored job, and for a Backup also those of its run for the
  *             PersistentVolumes in the query's volumes=A,B, which are then copied together
  *   Backup    the node's repository, hasBackups, force, restoring
- *   Verify    the node's repository, part, parts, restoring
+ *   Verify    the node's repository, part, parts, restoring, and the time of the Backup's run
  *   List      a selection, and the repositories
  *   Restore   the same, with only the repository of spec.point. Nothing for an undo
  */
@@ -161,6 +161,8 @@ static int describe_verify(struct volume_job_lookup *l, const struct json *job)
         json_path_i64(backup, "spec.volumes.verifyPercent", VOLUME_BACKUP_VERIFY_PERCENT);
     const int64_t parts = percent > 0 ? 100 / percent : 0;
     const uint32_t counter = (uint32_t)json_path_i64(job, "spec.verifyPart", 0);
+    /* The job's own time may lag, or be that of a clock that has been corrected since. */
+    json_set_str(l->a, l->job, "time", json_path_str(backup, "status.volumes.time"));
     json_set_i64(l->a, l->job, "parts", parts);
     json_set_i64(l->a, l->job, "part", parts ? counter % parts + 1 : 0);
     json_set_bool(l->a, l->job, "hasBackups", true);

@@ -245,10 +245,12 @@ static int back_up(struct run *r, struct err *err)
         return err_set(err, E_INVALID, "the job does not name its attempt");
     int rc = check_run(r, err);
     if (rc < 0 || (rc = name_volume(r, err)) < 0 || (rc = open_repository(r, false, err)) < 0 ||
-        (rc = open_volume(r, &v, &s->volume_fd, err)) < 0 ||
-        (rc = restic_supplement_write(s->volume_fd, s->exchange_fd, r->restic.watchdog, &warning,
-                                      err)) < 0)
+        (rc = open_volume(r, &v, &s->volume_fd, err)) < 0)
         return rc;
+    rc = restic_supplement_write(s->volume_fd, json_path_i64(r->call->arguments, "sizeBytes", 0),
+                                 s->exchange_fd, r->restic.watchdog, &warning, err);
+    if (rc < 0) /* the other claims of its pod get the same message */
+        return err_wrap(err, rc, "the claim %s", text(r, "claim"));
     s->volume_at = r->restic.path;
     if ((rc = run_step(r, restic_backup, err)) < 0)
         return rc;
@@ -278,9 +280,9 @@ static int commit(struct run *r, struct err *err)
 
 static int expire(struct run *r, struct err *err)
 {
-    if (!text(r, "cluster")[0] || !text(r, "backup")[0])
-        return err_set(err, E_INVALID, "the job does not name its cluster and Backup");
-    const int rc = open_repository(r, false, err);
+    int rc = check_run(r, err);
+    if (rc == 0)
+        rc = open_repository(r, false, err);
     return rc < 0 ? rc : run_step(r, restic_expire, err);
 }
 

@@ -7,10 +7,10 @@
  * of the system disk, `diskPath` if the target is a data disk, and an `action`:
  *
  *   open     hasBackups: the repository must exist already if its disk may not be mounted
- *   backup   path, namespace, claim, volume, live, copiedSeconds, time, attempt, retry, force
- *                            -> snapshot, sizeBytes, addedBytes, warning, sameDisk
+ *   backup   path, namespace, claim, volume, sizeBytes, live, copiedSeconds, time, attempt, retry,
+ *            force           -> snapshot, sizeBytes, addedBytes, warning, sameDisk
  *   commit   snapshots, time, retry, incomplete
- *   expire   restoring       forgets what `keep` no longer needs, except for the snapshots that are
+ *   expire   time, restoring forgets what `keep` no longer needs, except for the snapshots that are
  *                            keys of `restoring`, and frees unused space
  *   verify   part, parts, stored
  *                            -> damaged, warning. It reads that part of the data, from 1; parts 0:

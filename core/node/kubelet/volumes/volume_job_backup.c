@@ -4,9 +4,11 @@
  * The repository is opened first, so that no pod is frozen for a target that is away. The snapshots
  * are committed last, because a copy can be removed while restic reads it.
  */
+#include "kube/volume/storage.h"
 #include "lib/base/limits.h"
 #include "lib/port/crypto.h"
 #include "node/kubelet/context.h"
+#include "node/kubelet/volumes/disks.h"
 #include "node/kubelet/volumes/volume_jobs_int.h"
 
 enum {
@@ -88,9 +90,11 @@ static void back_up_next(struct volume_job *j)
         return;
     }
     const struct json *claim = json_path(j->members[j->at], "spec.claim");
+    const struct object *volume = cache_get(disks_volumes(j->node->disks), "", j->volumes[j->at]);
     json_set_str(a, j->arguments, "namespace", json_path_str(claim, "namespace"));
     json_set_str(a, j->arguments, "claim", json_path_str(claim, "name"));
     json_set_cstr(a, j->arguments, "volume", j->volumes[j->at]);
+    json_set_i64(a, j->arguments, "sizeBytes", storage_volume_size(object_json(volume, a)));
     json_set_cstr(a, j->arguments, "path", volume_copy_path(j->copy, j->at));
     json_set_bool(a, j->arguments, "live", volume_copy_is_live(j->copy, j->at));
     volume_job_step(j, "backup", backed_up);

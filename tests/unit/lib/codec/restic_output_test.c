@@ -13,6 +13,11 @@ static void an_error_is_the_last_word_and_the_first_cause(void **state)
         {"Fatal: no\nIs there a repository?\n", "no"},
         {"\nfirst\nsecond\nFatal: 2 errors\n", "2 errors: first"},
         {"{\"error\":{\"message\":\"first\"}}\n{\"message\":\"Fatal: no\\nmore\"}", "no: first"},
+        {"{\"message_type\":\"error\",\"error\":{},\"during\":\"archival\",\"item\":\"/\"}",
+         "cannot back up /, and this version of restic does not say why. The repository may be "
+         "damaged: see the result of its verification"},
+        {"{\"message_type\":\"error\",\"error\":{\"Op\":\"open\",\"Err\":5},\"item\":\"/f\"}",
+         "cannot read /f: errno 5"},
     };
     CLEANUP_ARENA struct arena a;
     (void)state;

@@ -14,6 +14,9 @@ enum { CLAIMS = 4, SEEDS = 200 };
 struct repository {
     struct arena arena;
     struct json *snapshots;
+    struct restic_listing listing;
+    int last_run;
+    struct json *restoring;
     unsigned last_id, clock_s, random;
 };
 
@@ -29,6 +32,7 @@ enum { NEVER = -1 };
 
 static void repository_done(struct repository *r)
 {
+    restic_listing_done(&r->listing);
     arena_done(&r->arena);
 }
 
@@ -98,6 +102,7 @@ static void attempt(struct repository *r, struct attempt t)
     struct json *job = job_of(r, &t), *written[CLAIMS];
     const size_t count = strlen(t.claims);
     r->clock_s++;
+    r->last_run = t.run;
     for (size_t i = 0; i < count; i++) {
         struct json *o = written[i] = save(r, json_new(a, JSON_OBJECT));
         json_set_cstr(a, o, "time", time_of(r, r->clock_s));
@@ -119,9 +124,18 @@ static void attempt(struct repository *r, struct attempt t)
     }
 }
 
+static const struct restic_listing *listing(struct repository *r)
+{
+    restic_listing_done(&r->listing);
+    restic_listing_init(&r->listing, 64 << 20);
+    for (const struct json *o = json_first(r->snapshots); o; o = o->next)
+        assert_int_equal(restic_listing_add(&r->listing, o), 0);
+    return &r->listing;
+}
+
 static struct json *points_of(struct repository *r, char claim)
 {
-    return restic_points(&r->arena, r->snapshots, claim_path(r, claim));
+    return restic_points(&r->arena, listing(r), claim_path(r, claim));
 }
 
 /* As "RUN@ATTEMPT ...". */
@@ -137,7 +151,11 @@ static const char *summary(struct repository *r, char claim)
 
 static struct json *expired(struct repository *r, int keep)
 {
-    return restic_snapshots_expired(&r->arena, r->snapshots, STR("own"), STR("daily"), keep);
+    struct json *job = job_of(r, &(struct attempt){.run = r->last_run});
+    json_set_i64(&r->arena, job, "keep", keep);
+    if (r->restoring)
+        json_set(&r->arena, job, "restoring", json_clone(&r->arena, r->restoring));
+    return restic_snapshots_expired(&r->arena, listing(r), job);
 }
 
 static void expire(struct repository *r, int keep)
@@ -234,14 +252,14 @@ static void an_id_leads_only_to_the_same_files(void **state)
     const struct str path = claim_path(&r, 'a');
     struct json *committed = json_first(r.snapshots);
     const struct str id = json_path_str(committed, "id");
-    assert_ptr_equal(restic_snapshots_get(r.snapshots, path, id), committed);
-    assert_ptr_equal(restic_snapshots_get(r.snapshots, path, json_path_str(committed, "original")),
-                     committed);
-    assert_null(restic_snapshots_get(r.snapshots, claim_path(&r, 'b'), id));
-    assert_null(restic_snapshots_get(r.snapshots, path, STR("")));
+    const struct restic_listing *l = listing(&r);
+    assert_ptr_equal(restic_snapshots_get(l, path, id), l->first);
+    assert_ptr_equal(restic_snapshots_get(l, path, json_path_str(committed, "original")), l->first);
+    assert_null(restic_snapshots_get(l, claim_path(&r, 'b'), id));
+    assert_null(restic_snapshots_get(l, path, STR("")));
     json_set_str(&r.arena, save(&r, json_clone(&r.arena, committed)), "original", id);
     forget(&r, id); /* as `restic rewrite --forget` does */
-    assert_null(restic_snapshots_get(r.snapshots, path, id));
+    assert_null(restic_snapshots_get(listing(&r), path, id));
 }
 
 static void only_its_own_old_and_uncommitted_snapshots_expire(void **state)
@@ -284,6 +302,54 @@ static void a_snapshot_stays_while_it_commits_another(void **state)
     attempt(&r, (struct attempt){.claims = "b", .run = 3});
     expire(&r, 1);
     assert_int_equal(json_count(r.snapshots), 2);
+}
+
+static void back_up_and_expire(struct repository *r, int run, int keep)
+{
+    attempt(r, (struct attempt){.claims = "a", .run = run});
+    expire(r, keep);
+}
+
+static void points_of_a_clock_that_was_ahead_wait_for_their_time(void **state)
+{
+    REPOSITORY(r);
+    (void)state;
+    back_up_and_expire(&r, 100, 2);
+    back_up_and_expire(&r, 101, 2);
+    for (int run = 1; run <= 3; run++)
+        back_up_and_expire(&r, run, 2);
+    assert_string_equal(summary(&r, 'a'), "101@2 100@1 3@5 2@4");
+    back_up_and_expire(&r, 102, 2);
+    back_up_and_expire(&r, 103, 2);
+    assert_string_equal(summary(&r, 'a'), "103@7 102@6");
+}
+
+static void a_clock_that_is_behind_costs_no_good_point(void **state)
+{
+    REPOSITORY(r);
+    (void)state;
+    back_up_and_expire(&r, 900, 1); /* it was once ahead too */
+    back_up_and_expire(&r, 100, 1);
+    back_up_and_expire(&r, 1, 1);
+    back_up_and_expire(&r, 2, 1);
+    assert_string_equal(summary(&r, 'a'), "900@1 100@2 2@4");
+    back_up_and_expire(&r, 101, 1);
+    assert_string_equal(summary(&r, 'a'), "900@1 101@5");
+}
+
+static void a_snapshot_that_is_being_restored_stays_under_either_id(void **state)
+{
+    static const char *const ids[] = {"id", "original"};
+    (void)state;
+    for (size_t i = 0; i < 2; i++) {
+        REPOSITORY(r);
+        back_up_and_expire(&r, 1, 1);
+        r.restoring = json_new(&r.arena, JSON_OBJECT);
+        json_set_bool(&r.arena, r.restoring, json_path_cstr(json_first(r.snapshots), ids[i]), true);
+        back_up_and_expire(&r, 2, 1);
+        back_up_and_expire(&r, 3, 1);
+        assert_string_equal(summary(&r, 'a'), "3@3 1@1");
+    }
 }
 
 /* ---- any history ---- */
@@ -393,7 +459,7 @@ static bool is_lost(struct repository *r, const char *claim, int run)
     json_set_cstr(a, stored, "namespace", "shop");
     json_set_cstr(a, stored, "name", claim);
     json_set_cstr(a, stored, "time", time_of(r, run));
-    return json_count(restic_backups_lost(a, r->snapshots, job)) > 0;
+    return json_count(restic_backups_lost(a, listing(r), job)) > 0;
 }
 
 static void only_an_own_point_that_is_as_new_stands_for_a_backup(void **state)
@@ -425,6 +491,9 @@ int main(void)
         cmocka_unit_test(only_its_own_old_and_uncommitted_snapshots_expire),
         cmocka_unit_test(a_former_volume_and_the_last_complete_point_stay),
         cmocka_unit_test(a_snapshot_stays_while_it_commits_another),
+        cmocka_unit_test(points_of_a_clock_that_was_ahead_wait_for_their_time),
+        cmocka_unit_test(a_clock_that_is_behind_costs_no_good_point),
+        cmocka_unit_test(a_snapshot_that_is_being_restored_stays_under_either_id),
         cmocka_unit_test(an_interrupted_forget_changes_no_point_and_leaves_nothing_for_good),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
