@@ -3,7 +3,7 @@
  *
  *   LISTING --complete--> WATCHING --ended--> WATCHING again (after back-off if it failed)
  *      ^                      |
- *      +-------- 410 ---------+        any failure: the same step again after back-off
+ *      +---- 410, or 504s ----+        any failure: the same step again after back-off
  *
  * A list arrives in chunks on one snapshot; each chunk is applied as it comes, and what no chunk
  * held is deleted at the end.
@@ -265,7 +265,8 @@ static void on_end(void *ctx, int rc, const char *message)
         return;
     }
     buf_done(&r->input);
-    if (r->status == 410)
+    /* 504: the revision is ahead of the server's. If that lasts, an older backup has been restored. */
+    if (r->status == 410 || (r->status == 504 && r->backoff.failures >= QUIET_FAILURES))
         r->relist = true;
     /* Metadata is also watched on aggregated API servers, which may end each watch at once. */
     bool brief = c->metadata_only && loop_now_ms(c->client->loop) - r->begun_ms < BRIEF_WATCH_MS;

@@ -155,6 +155,17 @@ static void a_cache_lists_in_chunks_watches_and_resumes(void **state)
         script_data(watch, EVENT("BOOKMARK", "{\"metadata\":{\"resourceVersion\":\"99\"}}"));
         script_end(watch, -E_CLOSED);
     }
+
+    int refusals = 0; /* the cluster was restored to a lower revision */
+    for (script_turn(&s, 25); (list = script_find(&s, "GET", "/api/v1/pods?")) && strstr(list->path, "watch=1");
+         script_turn(&s, 30000)) {
+        assert_in_range(++refusals, 1, 10);
+        script_answer(list, 504, "{\"kind\":\"Status\",\"code\":504,\"reason\":\"Timeout\"}");
+    }
+    assert_true(refusals > 1); /* a member may only be behind */
+    script_answer(list, 200, LIST("20", "", POD("a", "9", "y")));
+    assert_int_equal(cache_revision(c), 20);
+    assert_int_equal(cache_get(c, "ns", "a")->resource_version, 9);
     cache_free(c);
     script_done(&s);
 }
