@@ -106,12 +106,18 @@ static void wake_blocked(struct balancers *u)
     }
 }
 
-/* Not at once, or a Service whose write keeps failing would skip its backoff. */
-static bool enqueue_soon(void *unit, struct object *o)
+struct offer {
+    struct balancers *u;
+    const char *except; /* a key */
+};
+
+/* Not at once, or two Services whose writes keep failing would wake each other without a pause. */
+static bool offer_again(void *ctx, struct object *o)
 {
+    const struct offer *offer = ctx;
     char key[KEY_BYTES];
-    if (str_format(key, sizeof key, "%s/%s", o->namespace, o->name))
-        controller_enqueue_after(((struct ctl_unit *)unit)->controller, key, OFFER_AGAIN_MS);
+    if (str_format(key, sizeof key, "%s/%s", o->namespace, o->name) && !cstr_eq(key, offer->except))
+        controller_enqueue_after(offer->u->unit.controller, key, OFFER_AGAIN_MS);
     return true;
 }
 
@@ -135,7 +141,7 @@ static void withdraw_promises(void *ctx, const char *key)
     if (any)
         wake_blocked(u);
     if (broken && cache_count(u->pools))
-        cache_index_each(u->services, LB_INDEX, LB_WAITING, enqueue_soon, u);
+        cache_index_each(u->services, LB_INDEX, LB_WAITING, offer_again, &(struct offer){u, key});
 }
 
 static void make_promises(struct balancer_job *j)
