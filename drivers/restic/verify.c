@@ -237,7 +237,7 @@ static int find_lost_backups(const struct restic_call *c, struct restic_result *
                            (unsigned)json_count(lost) - 1);
     str_shorten_append(result->warning, sizeof result->warning,
                        ". The next backup stores its data again. Find out what deletes snapshots, "
-                       "such as a lifecycle rule of the bucket");
+                       "such as a script, or a bucket's lifecycle rule");
     return 0;
 }
 
