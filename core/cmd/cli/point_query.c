@@ -110,6 +110,15 @@ static bool is_node_down(struct session *s, const char *name)
     return rc == -E_NOT_FOUND || (rc == 0 && !node_is_ready(node));
 }
 
+static struct str last_run_of(const struct json *job)
+{
+    const struct json *p = json_first(json_path(job, "status.points"));
+    while (p && !json_equal(json_get(p, "cluster"), json_path(job, "spec.cluster")) &&
+           !json_equal(json_get(p, "cluster"), json_path(job, "status.point.cluster")))
+        p = p->next;
+    return json_path_str(p, "time");
+}
+
 static int poll_job(struct session *s, const struct run *run, struct point_query *q,
                     struct err *err)
 {
@@ -130,6 +139,7 @@ static int poll_job(struct session *s, const struct run *run, struct point_query
     const char *node = json_path_cstr(job, "spec.nodeName");
     const bool is_overdue = loop_now_ms(s->loop) - run->began_ms > NODE_GRACE_MS;
     if (volume_backup_has_phase(status, "Succeeded")) {
+        q->last_run = arena_str(&s->memory, last_run_of(job));
         if (!run->options.keep_points)
             json_remove(status, "points");
         q->job = json_clone(&s->memory, job);

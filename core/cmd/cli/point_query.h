@@ -24,6 +24,7 @@ struct point_query {
     enum point_query_state state;
     const char *why;        /* unless it has succeeded */
     const struct json *job; /* NULL if the API has refused it */
+    struct str last_run;    /* of the points of this cluster, and of the selected point's */
 };
 
 struct point_query_options {

@@ -254,7 +254,7 @@ int volume_undelete_main(int argc, char **argv)
     struct args args = {.options = options, .ret_words = &u.volume.word, .max_words = 1};
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args) || !args_refuse_empty(&args))
+    if (!session_parse(&s, argc, argv, &args))
         return 2;
     if (!u.volume.word)
         return args_error("volume undelete requires a CLAIM");
@@ -289,7 +289,7 @@ int volume_purge_main(int argc, char **argv)
         .options = options, .switches = switches, .ret_words = &d.word, .max_words = 1};
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args) || !args_refuse_empty(&args))
+    if (!session_parse(&s, argc, argv, &args))
         return 2;
     if (!d.word)
         return args_error("volume purge requires a CLAIM");

@@ -11,6 +11,7 @@ enum {
     NEIGHBORS_EACH_WAY = 32,
     GROUP_COPIES = 32, /* of RESTORE_GROUP_SNAPSHOTS, since the owner may delete a VolumeRestore */
     GROUP_ID_DIGITS = 16,
+    GROUP_BYTES = 96 * 1024, /* the API allows 256 KiB for all annotations */
     LEFT_OUT_MAX = 32,
 };
 
@@ -58,7 +59,7 @@ static void list_group(const struct restore *r, const struct target *of, struct 
         position += t->group == of->group && t->state == TARGET_RESOLVED;
     if (!r->all || position >= GROUP_COPIES)
         return;
-    for (const struct target *t = r->targets; t; t = t->next) {
+    for (const struct target *t = r->targets; t && buf_len(out) < GROUP_BYTES; t = t->next) {
         const char *id = json_path_cstr(t->query.job, "status.point.snapshot");
         const char *reason = json_path_cstr(t->query.job, "status.reason");
         if (t->group == of->group && t->state == TARGET_RESOLVED && id[0])
@@ -108,6 +109,8 @@ static int create_restore(struct session *s, const struct restore *r, const stru
     json_set_str(a, annotations, RESTORE_REQUESTED_SPEC, buf_str(&requested));
     if (r->set)
         json_set_cstr(a, annotations, RESTORE_SET, r->set);
+    if (r->set && r->claim.ns)
+        json_set_cstr(a, annotations, RESTORE_SET_NAMESPACE, r->claim.ns);
     if (buf_len(&neighbors))
         json_set_str(a, annotations, RESTORE_NEIGHBORS, buf_str(&neighbors));
     if (buf_len(&group))
@@ -334,8 +337,6 @@ static int check_flags(const struct restore *r)
         return args_error("volume restore requires --from BACKUP, and either a CLAIM or --all");
     if (r->all && (r->path || r->source || creates))
         return args_error("--all restores whole volumes into their existing claims");
-    if (r->source && (r->source[0] == '/' || str_ends(str_of(r->source), STR("/"))))
-        return args_error("--source must be CLAIM or NAMESPACE/CLAIM, and neither may be empty");
     if (r->snapshot && (r->all || r->time))
         return args_error("--snapshot names one claim's backup, so it excludes --all and --time");
     if (r->snapshot && strlen(r->snapshot) < POINT_SHORT_ID_DIGITS)
@@ -347,27 +348,28 @@ static int check_flags(const struct restore *r)
 int volume_restore_main(int argc, char **argv)
 {
     struct restore r = {0};
-    const struct args_option options[] = {{"--from", &r.backup_name},
-                                          {"--time", &r.time},
-                                          {"--snapshot", &r.snapshot},
-                                          {"--path", &r.path},
-                                          {"--source", &r.source},
-                                          {"--source-node", &r.source_node},
-                                          {"--namespace", &r.claim.ns},
-                                          {"-n", &r.claim.ns},
-                                          {"--node", &r.claim.node},
-                                          {"--size", &r.claim.size},
-                                          {"--storage-class", &r.claim.class_name},
-                                          {0}};
+    enum { MAY_BE_EMPTY = 4 }; /* the first options: scripts for 0.4.0 omit them that way */
+    const struct args_option options[] = {
+        {"--source", &r.source},      {"--source-node", &r.source_node},
+        {"--node", &r.claim.node},    {"--storage-class", &r.claim.class_name},
+        {"--from", &r.backup_name},   {"--time", &r.time},
+        {"--snapshot", &r.snapshot},  {"--path", &r.path},
+        {"--namespace", &r.claim.ns}, {"-n", &r.claim.ns},
+        {"--size", &r.claim.size},    {0}};
     const struct args_switch switches[] = {
         {"--all", &r.all}, {"--undo", &r.undo}, {"--dry-run", &r.dry_run},
         {"--yes", &r.yes}, {"-y", &r.yes},      {0}};
     struct args args = {
         .options = options, .switches = switches, .ret_words = r.words, .max_words = 1};
+    const struct args strict = {
+        .options = options + MAY_BE_EMPTY, .ret_words = r.words, .max_words = 1};
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args) || !args_refuse_empty(&args) || check_flags(&r))
+    if (!session_parse(&s, argc, argv, &args) || !args_refuse_empty(&strict) || check_flags(&r))
         return 2;
+    for (const struct args_option *o = options; o < strict.options; o++)
+        if (cstr_eq(*o->ret_value, ""))
+            *o->ret_value = NULL;
     int rc = session_open(&s, &err);
     if (rc == 0 && (rc = describe(s.arena, &r, &err)) == 0)
         rc = restore_find_targets(&s, &r, &err);

@@ -18,12 +18,14 @@
  * added. The second is the time at which --all has listed its points, and names its restores. */
 #define RESTORE_REQUESTED_SPEC "machine.keelson.dev/requested-spec"
 #define RESTORE_SET            "machine.keelson.dev/restore-set"
+/* The --namespace of that --all, if it had one. */
+#define RESTORE_SET_NAMESPACE "machine.keelson.dev/restore-set-namespace"
 /* The claims of that --all that are listed near this one, as NAMESPACE/NAME with spaces between. By
  * them, an undo notices a claim that has lost its VolumeRestore. */
 #define RESTORE_NEIGHBORS "machine.keelson.dev/restore-neighbors"
 /* The snapshots to which that --all has resolved the claims of this one's group, as NAME=ID or
  * NAME=ID:REASON with spaces between. A resumed --all takes them for the claims that it had not
- * begun. */
+ * begun. Of a very large group, it has only the first, and the time of the set selects the rest. */
 #define RESTORE_GROUP_SNAPSHOTS "machine.keelson.dev/restore-group-snapshots"
 /* The first claims that this --all could not begin, in the form of RESTORE_NEIGHBORS. For a day,
  * the same command resumes it while one of them has had no restore since. */
@@ -34,7 +36,7 @@ enum target_state {
     TARGET_RESOLVED,  /* the query has its point, or what an undo brings back */
     TARGET_UNKNOWN,   /* the point cannot be shown, and the cluster chooses it */
     TARGET_RESUMED,   /* it has an unfinished restore of this command, which must not be deleted */
-    TARGET_DONE,      /* the run of --all that is resumed has restored it */
+    TARGET_DONE,      /* the run of --all that is resumed has restored it, or the owner since */
     TARGET_FAILED,    /* it cannot be restored */
     TARGET_NO_BACKUP, /* and none is expected: it is unused so far, or not local */
 };
@@ -44,7 +46,7 @@ struct target {
     bool exists, has_volume;    /* from before the command */
     const struct json *restore; /* likewise, or NULL */
     enum target_state state;
-    const char *why;     /* of UNKNOWN, FAILED and NO_BACKUP */
+    const char *why;     /* of UNKNOWN, FAILED and NO_BACKUP, and of DONE by the owner */
     struct str snapshot; /* to which the resumed --all has resolved it, or "" */
     struct str reason;   /* of that snapshot, or "" */
     struct point_query query;
@@ -59,10 +61,11 @@ struct restore {
     const char *backup_name, *time, *snapshot, *path, *source, *source_node;
     struct volume_claim_options claim;
     bool all, undo, dry_run, yes;
-    struct json *spec;         /* as the flags describe it */
-    const struct json *backup; /* NULL with --undo */
-    struct map entries;        /* NAMESPACE/NAME -> the entry in its status.volumes.claims */
-    const char *set;           /* with --all: RESTORE_SET, or NULL until it is known */
+    struct json *spec;             /* as the flags describe it */
+    const struct json *backup;     /* NULL with --undo */
+    struct map entries;            /* NAMESPACE/NAME -> the entry in its status.volumes.claims */
+    const char *set;               /* with --all: RESTORE_SET, or NULL until it is known */
+    const struct target *set_from; /* whose VolumeRestore has named a set to resume, or NULL */
     struct target *targets;
     size_t count;
 };

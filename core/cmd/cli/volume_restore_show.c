@@ -38,6 +38,18 @@ void restore_show_damage(const struct restore *r, const struct target *t, FILE *
                           node);
 }
 
+/* The time of a resumed --all may come from another namespace, whose users can write it. */
+static void warn_if_passed_over(const struct restore *r, const struct target *t, FILE *to)
+{
+    const struct str run = json_path_str(t->query.job, "status.point.time");
+    if (r->set_from && !r->time && str_cmp(t->query.last_run, run) > 0)
+        terminal_line(to,
+                      "  Warning: its newer run " STR_FMT
+                      " is passed over, because this resumes an earlier --all. To get that run, "
+                      "name the claim.",
+                      STR_ARG(t->query.last_run));
+}
+
 static void show_restore(struct arena *a, const struct restore *r, const struct target *t, FILE *to)
 {
     const struct json *status = json_get(t->query.job, "status");
@@ -45,6 +57,7 @@ static void show_restore(struct arena *a, const struct restore *r, const struct 
     const enum point_origin origin = point_query_origin(&t->query, r->backup, point);
     show_point(r, t, point, to);
     point_query_warn(&t->query, r->backup, restore_entry(a, r, t), "  ", to);
+    warn_if_passed_over(r, t, to);
     restore_show_damage(r, t, to);
     if (origin == POINT_OF_PREDECESSOR)
         terminal_line(to, "  It was made by a cluster that this one was restored from.");
@@ -136,6 +149,9 @@ static void show_target(struct arena *a, const struct restore *r, const struct t
         show_resumed(r, t, to);
     else if (t->state == TARGET_UNKNOWN)
         show_unknown(a, r, t, to);
+    else if (t->state == TARGET_DONE && t->why)
+        terminal_line(to, "Warning: %s/%s is left as it is: %s. To restore it again, name it.",
+                      t->ns, t->name, t->why);
     else if (t->state == TARGET_DONE)
         terminal_line(to, "%s/%s: an earlier run of this command has finished it.%s", t->ns,
                       t->name, r->undo ? "" : " To restore it again, name it.");
@@ -149,6 +165,10 @@ static void show_target(struct arena *a, const struct restore *r, const struct t
 /* The claims that are left out come last, next to the question. */
 void restore_show(struct session *s, const struct restore *r, FILE *to)
 {
+    if (r->set_from)
+        terminal_line(
+            to, "Warning: this resumes the --all of %s, which the VolumeRestore %s/%s records.",
+            r->set, r->set_from->ns, r->set_from->name);
     for (const struct target *t = r->targets; t; t = t->next)
         show_target(s->arena, r, t, to);
     for (const struct target *t = r->targets; t; t = t->next)

@@ -242,6 +242,18 @@ static bool is_of_this_command(struct arena *a, const struct restore *r, const s
     return json_parse(a, text, NULL, &requested, NULL) == 0 && json_equal(requested, r->spec);
 }
 
+/* The set of the target's restore, if this --all may resume it instead of r->set; otherwise "". */
+static struct str set_to_resume(const struct session *s, const struct restore *r,
+                                const struct target *t)
+{
+    const struct str set = storage_annotation(t->restore, RESTORE_SET);
+    const struct str ns = storage_annotation(t->restore, RESTORE_SET_NAMESPACE);
+    const bool fits = r->all && str_is(ns, r->claim.ns ? r->claim.ns : "") &&
+                      time_text_ms(set, INT64_MAX) <= s->server_time_ms &&
+                      str_cmp(set, str_of(r->set ? r->set : "")) > 0;
+    return fits ? set : STR("");
+}
+
 static int find_restore(struct session *s, struct restore *r, struct target *t, struct err *err)
 {
     struct json *restore;
@@ -254,9 +266,11 @@ static int find_restore(struct session *s, struct restore *r, struct target *t, 
     if (!is_of_this_command(s->arena, r, restore))
         return volume_restore_conflict(t->ns, t->name, err);
     t->state = TARGET_RESUMED;
-    const struct str set = storage_annotation(restore, RESTORE_SET);
-    if (r->all && str_cmp(set, str_of(r->set ? r->set : "")) > 0)
+    const struct str set = set_to_resume(s, r, t);
+    if (set.n) {
         r->set = set.p;
+        r->set_from = t;
+    }
     return 0;
 }
 
@@ -274,6 +288,18 @@ static bool has_left_out(const struct map *claims, const struct json *restore)
     return false;
 }
 
+static void keep_later_restores(struct restore *r)
+{
+    for (struct target *t = r->targets; t; t = t->next) {
+        if (t->state != TARGET_OPEN ||
+            str_is(storage_annotation(t->restore, RESTORE_SET), r->set) ||
+            str_cmp(json_path_str(t->restore, "metadata.creationTimestamp"), str_of(r->set)) <= 0)
+            continue;
+        t->state = TARGET_DONE;
+        t->why = "it has had another restore or an undo since the --all that is resumed";
+    }
+}
+
 /* For a set whose restores have all succeeded. */
 static int find_partial_set(struct session *s, struct restore *r, struct err *err)
 {
@@ -282,12 +308,15 @@ static int find_partial_set(struct session *s, struct restore *r, struct err *er
     for (struct target *t = r->targets; t && rc >= 0; t = t->next)
         rc = map_set(&claims, key_of(s->arena, t->ns, t->name), t, NULL);
     for (const struct target *t = r->targets; t && rc >= 0; t = t->next) {
-        const struct str set = storage_annotation(t->restore, RESTORE_SET);
-        if (str_cmp(set, str_of(r->set ? r->set : "")) > 0 &&
-            s->server_time_ms - time_text_ms(set, 0) < RESUME_MS &&
-            is_of_this_command(s->arena, r, t->restore) && has_left_out(&claims, t->restore))
+        const struct str set = set_to_resume(s, r, t);
+        if (set.n && s->server_time_ms - time_text_ms(set, 0) < RESUME_MS &&
+            is_of_this_command(s->arena, r, t->restore) && has_left_out(&claims, t->restore)) {
             r->set = set.p;
+            r->set_from = t;
+        }
     }
+    if (r->set)
+        keep_later_restores(r);
     map_done(&claims, NULL);
     return rc < 0 ? err_set(err, E_NOMEM, "out of memory") : 0;
 }

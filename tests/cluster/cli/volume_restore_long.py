@@ -10,6 +10,7 @@ import re
 import shutil
 import subprocess
 import sys
+import time
 from pathlib import Path
 from typing import Any, Callable
 
@@ -188,17 +189,20 @@ def bad_flags_and_refusals_change_nothing(h: Cluster) -> None:
     same(([r.target for r in h.relay.changes() if not r.target.startswith(JOBS)], h.read("data", "log")), ([], "3 3 3 3"))
 
 
-def empty_values_are_refused(h: Cluster) -> None:
+def empty_values_are_refused_unless_a_release_took_them(h: Cluster) -> None:
     h.intercept({})
-    flags = "--time", "--source", "--source-node", "--node", "--size", "--storage-class"
+    flags = "--time", "--path", "--snapshot", "--size"
     for words in (*(f"restore data --from daily --dry-run {flag}=" for flag in flags), "restore data --from=", "points data --from=",
-                  "points data --source-node=", "undelete data --to=", "undelete data --size="):
+                  "points data --source-node="):
         has(h.volume(words, 2), "is empty")
-    for source in "/", "shop/", "/log":
-        has(h.volume(f"restore data --from daily --dry-run --source {source}", 2), "neither may be empty")
-    for argv in ("restore", "--all", "--from", "daily", "-n", ""), ("restore", "", "--undo"), ("purge", "data", "-n", ""):
+    for argv in ("restore", "--all", "--from", "daily", "-n", ""), ("restore", "", "--undo"):
         has(h.relay.run("volume", *argv, status=2), "is empty")
     same(h.relay.requests, [])
+    newest = h.points("data")[0]["SNAPSHOT"]
+    for words in "data --source= --source-node= --node= --storage-class=", "--all --source-node=", "data --source /", "data --source shop/", "data --source /data":
+        has(h.volume(f"restore {words} --from daily --dry-run"), f"shop/data: snapshot {newest}")
+    for command in "undelete", "purge":
+        has(h.relay.run("volume", command, "pv/none", "-n", "", status=1), "no node keeps a deleted volume")
 
 
 def what_was_shown_is_restored_although_a_backup_follows(h: Cluster) -> None:
@@ -379,6 +383,39 @@ def repeating_all_restores_only_what_was_left_out(h: Cluster) -> None:
     same(h.read("data", "log", "cache"), "13 13 13 13 14 14")
 
 
+def wait_until_after(moment: str) -> None:
+    until(lambda: time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()), lambda now: now > moment)
+
+
+def a_partial_all_binds_only_its_own_command_and_spares_later_restores(h: Cluster) -> None:
+    def annotate(name: str, value: str | None) -> None:
+        h.api().patch("volumerestore", "log", {"metadata": {"annotations": {f"machine.keelson.dev/{name}": value}}}, NAMESPACE)
+
+    def everywhere() -> str:
+        return h.relay.run("volume", "restore", "--all", "--from", "daily", "--dry-run", "--request-timeout=0")
+
+    change_lists(h, lambda spec, status: status.update(phase="Failed", message="down") if spec["claim"]["name"] == "cache" else None)
+    h.volume("restore --all --from daily --yes", 1)
+    h.intercept({})
+    began = h.restore_of("log")["metadata"]["annotations"]["machine.keelson.dev/restore-set"]
+    wait_until_after(began)
+    h.volume("restore data --undo --yes")
+    h.write("mine", "data")
+    run = h.back_up("newer", "cache")
+    fresh, passed_over = (f"from the run {run}", "of 3 claims"), f"Warning: its newer run {run} is passed over"
+    said = everywhere()
+    has(said, *fresh)
+    assert "resumes" not in said, said
+    annotate("restore-set-namespace", None)
+    has(everywhere(), f"resumes the --all of {began}, which the VolumeRestore shop/log", passed_over, "Warning: shop/data is left as it is")
+    annotate("restore-set", "2100-01-01T00:00:00Z")
+    has(everywhere(), *fresh)
+    annotate("restore-set", began)
+    annotate("restore-set-namespace", NAMESPACE)
+    has(h.volume("restore --all --from daily --yes"), passed_over, "Warning: shop/data is left as it is", "of 1 claims")
+    same(h.read("data"), "mine mine")
+
+
 def a_lost_backup_is_a_problem_unless_the_owner_chose_the_snapshot(h: Cluster) -> None:
     shop, target = shop_of(h), Path(h.dir, "target")
     h.back_up("15", "data", "log", "cache")
@@ -418,6 +455,28 @@ def a_pod_that_starts_during_a_run_gets_one_moment(h: Cluster) -> None:
     h.write("19", "data", "log")
     h.volume("restore --all --from daily --yes")
     same(h.read("data", "log"), "18 18 18 18")
+
+
+def a_partners_retry_does_not_copy_a_restored_claim_again(h: Cluster) -> None:
+    shop = shop_of(h)
+    log, away = h.directory("log"), Path(h.dir, "away")
+    log.rename(away)
+    run = shop.back_up("daily", "data")
+    shop.reaches("daily", "log", "Failed")
+    jobs = {job["spec"]["claim"]["name"]: job for job in h.api().list("volumejobs") if job["spec"]["type"] == "Backup" and job["spec"]["backupName"] == "daily"}
+    path = f"{MACHINE}/nodemachines/node1/volumejob?job={jobs['log']['metadata']['name']}&volumes={jobs['data']['spec']['volumeName']}"
+
+    def members() -> list[str]:
+        body = h.api().request("GET", path, Impersonate_User="system:node:node1", Impersonate_Group="system:nodes")[2]
+        return [job["spec"]["claim"]["name"] for job in json.loads(body)["job"]["members"]]
+
+    same(members(), ["log", "data"])
+    wait_until_after(run)
+    h.volume("restore data --from daily --yes")
+    until(lambda: h.api().get("pvc", "data", NAMESPACE)["metadata"]["annotations"], lambda found: "machine.keelson.dev/awaits-restore" not in found)
+    same(members(), ["log"])
+    away.rename(log)
+    shop.reaches("daily", "log", "Succeeded")
 
 
 def other_clusters_unreadable_files_and_lack_of_space_are_pointed_out(h: Cluster) -> None:
@@ -483,12 +542,15 @@ def run_steps(cluster: Cluster, *steps: Callable[[Cluster], None]) -> int:
 
 hosts.enter_namespace()
 sys.exit(run_steps(Cluster(1), the_last_release_restores_as_before) | run_steps(
-    Cluster(2, control=1), points_are_listed_for_one_backup_or_all, bad_flags_and_refusals_change_nothing, empty_values_are_refused,
+    Cluster(2, control=1), points_are_listed_for_one_backup_or_all, bad_flags_and_refusals_change_nothing,
+    empty_values_are_refused_unless_a_release_took_them,
     what_was_shown_is_restored_although_a_backup_follows, a_path_of_a_snapshot_is_restored_and_undone, only_the_same_command_resumes_a_restore,
     a_user_without_the_right_to_list_restores_as_before, all_takes_the_selected_claims_and_is_undone,
     the_undo_of_all_names_a_claim_that_has_lost_its_restore,
     a_backup_between_two_lists_does_not_part_a_pods_volumes, a_resumed_all_keeps_its_points_and_what_can_be_undone,
     a_failed_list_leaves_out_only_what_may_share_a_pod, repeating_all_restores_only_what_was_left_out,
+    a_partial_all_binds_only_its_own_command_and_spares_later_restores,
     a_lost_backup_is_a_problem_unless_the_owner_chose_the_snapshot, a_pod_that_starts_during_a_run_gets_one_moment,
+    a_partners_retry_does_not_copy_a_restored_claim_again,
     other_clusters_unreadable_files_and_lack_of_space_are_pointed_out, a_recreated_backup_says_how_to_find_a_deleted_claim,
     a_deleted_claim_of_a_node_that_is_down_comes_back_elsewhere))

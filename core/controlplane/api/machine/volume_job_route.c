@@ -20,8 +20,9 @@
 #include "kube/volume/deleted_volumes.h"
 #include "kube/volume/storage.h"
 #include "kube/volume/volume_job.h"
+#include "lib/codec/time.h"
 
-enum { MAX_MEMBERS = 64 };
+enum { MAX_MEMBERS = 64, REPEAT_MS = 3600 * 1000 };
 
 const struct json *volume_job_load(struct volume_job_lookup *l, const char *group,
                                    const char *resource, struct str ns, struct str name)
@@ -77,13 +78,18 @@ static void add_member(struct volume_job_lookup *l, const struct json *job)
 }
 
 /* A pod may have begun to share the volume since it was copied, so it is copied again: the attempt
- * with more claims wins (lib/codec/restic_snapshots.h). A restore must not be mixed into that. */
+ * with more claims wins (lib/codec/restic_snapshots.h). That hides the first copy, so neither
+ * a restore nor the damage of hours later may get into it. */
 static bool can_be_repeated(struct volume_job_lookup *l, const struct json *job)
 {
-    const struct json *claim =
-        volume_job_load(l, "", "persistentvolumeclaims", json_path_str(job, "spec.claim.namespace"),
-                        json_path_str(job, "spec.claim.name"));
+    const struct str ns = json_path_str(job, "spec.claim.namespace"),
+                     name = json_path_str(job, "spec.claim.name"),
+                     run = json_path_str(job, "spec.time");
+    const struct json *claim = volume_job_load(l, "", "persistentvolumeclaims", ns, name);
+    const struct json *restore = volume_job_load(l, MACHINE_GROUP, "volumerestores", ns, name);
     return claim && !storage_annotation(claim, VOLUME_RESTORE_HOLD).n &&
+           api_now_us(l->api) / 1000 - time_text_ms(run, 0) <= REPEAT_MS &&
+           str_cmp(json_path_str(restore, "metadata.creationTimestamp"), run) <= 0 &&
            str_eq(json_path_str(job, "spec.nodeName"), l->node) &&
            volume_job_is_of_cluster(job, l->cluster);
 }
