@@ -90,11 +90,10 @@ static void back_up_next(struct volume_job *j)
         return;
     }
     const struct json *claim = json_path(j->members[j->at], "spec.claim");
-    const struct object *volume = cache_get(disks_volumes(j->node->disks), "", j->volumes[j->at]);
     json_set_str(a, j->arguments, "namespace", json_path_str(claim, "namespace"));
     json_set_str(a, j->arguments, "claim", json_path_str(claim, "name"));
     json_set_cstr(a, j->arguments, "volume", j->volumes[j->at]);
-    json_set_i64(a, j->arguments, "sizeBytes", storage_volume_size(object_json(volume, a)));
+    json_set_i64(a, j->arguments, "sizeBytes", j->sizes[j->at]);
     json_set_cstr(a, j->arguments, "path", volume_copy_path(j->copy, j->at));
     json_set_bool(a, j->arguments, "live", volume_copy_is_live(j->copy, j->at));
     volume_job_step(j, "backup", backed_up);
@@ -122,8 +121,11 @@ static void opened(void *ctx, const struct operation_result *r)
     const struct volume_copy_request request = {
         .volumes = j->volumes, .count = j->count, .handlers = {copy_ready, copy_failed}, .ctx = j};
     int rc = r->rc < 0 ? r->rc : j->canceled ? -E_BUSY : 0;
-    for (size_t i = 0; i < j->count && rc == 0; i++)
+    for (size_t i = 0; i < j->count && rc == 0; i++) {
+        const struct object *volume = cache_get(disks_volumes(j->node->disks), "", j->volumes[i]);
+        j->sizes[i] = storage_volume_size(object_json(volume, &j->arena));
         rc = volume_jobs_is_restoring(j->all, j->volumes[i]) ? -E_BUSY : 0;
+    }
     if (rc == 0)
         rc = volume_copy_start(j->node, &request, &j->copy);
     if (rc < 0)

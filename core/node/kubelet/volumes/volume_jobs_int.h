@@ -49,6 +49,7 @@ struct volume_job {
     const struct json *members[VOLUME_COPY_MAX_VOLUMES]; /* VolumeJobs */
     const char *volumes[VOLUME_COPY_MAX_VOLUMES];
     struct json *results[VOLUME_COPY_MAX_VOLUMES]; /* their new status */
+    int64_t sizes[VOLUME_COPY_MAX_VOLUMES]; /* of the volumes, which may be deleted meanwhile */
     size_t count, at;
     struct err failure; /* to report once the step in progress has ended */
     struct volume_copy *copy;
