@@ -44,6 +44,8 @@ struct volume_claim_options {
     bool encrypted;                            /* for a new claim, whatever its class */
 };
 
+/* -E_CONFLICT if the claim requests another size. size: may be NULL. */
+int volume_check_same_size(const struct json *claim, const char *size, struct err *err) MUST_CHECK;
 /* Gives the claim a volume, unless it has one. With a size, it creates a missing claim. */
 int volume_provision(struct session *s, const char *claim, const struct volume_claim_options *o,
                      struct err *err) MUST_CHECK;

@@ -144,12 +144,15 @@ static int check_bound(struct session *s, void *ctx, struct err *err)
     const int rc = session_get(s, i->claim_path, &claim, err);
     if (rc < 0 || str_is(json_path_str(claim, "status.phase"), "Bound"))
         return rc < 0 ? rc : 1;
+    const char *ns = json_path_cstr(claim, "metadata.namespace");
     if (!storage_annotation(claim, STORAGE_SELECTED_NODE).n)
-        return err_set(err, E_CONFLICT,
-                       "node %s cannot provide the volume: kubectl describe pvc %s says why",
-                       i->node, claim_name(i->words[0]));
-    progress_update(&s->progress, "waiting for a volume on %s (see kubectl describe pvc %s)",
-                    i->node, claim_name(i->words[0]));
+        return err_set(
+            err, E_CONFLICT,
+            "node %s cannot provide the volume: kubectl describe pvc %s --namespace %s says why",
+            i->node, claim_name(i->words[0]), ns);
+    progress_update(&s->progress,
+                    "waiting for a volume on %s (see kubectl describe pvc %s --namespace %s)",
+                    i->node, claim_name(i->words[0]), ns);
     return 0;
 }
 
@@ -193,6 +196,16 @@ static int provision(struct session *s, struct import *i, bool exists, struct er
     return rc < 0 ? rc : session_wait(s, BIND_TIMEOUT_MS, check_bound, i, err);
 }
 
+int volume_check_same_size(const struct json *claim, const char *size, struct err *err)
+{
+    const char *request = json_path_cstr(claim, "spec.resources.requests.storage");
+    if (!size || quantity_text_value(str_of(size)) == quantity_text_value(str_of(request)))
+        return 0;
+    return err_set(err, E_CONFLICT,
+                   "the claim %s exists and requests %s: delete it first, or omit --size",
+                   json_path_cstr(claim, "metadata.name"), request);
+}
+
 /* 1: the claim has got a new volume. */
 static int provision_if_needed(struct session *s, struct import *i, struct err *err)
 {
@@ -204,12 +217,8 @@ static int provision_if_needed(struct session *s, struct import *i, struct err *
     int rc = session_get(s, i->claim_path, &claim, err);
     if (rc == -E_NOT_FOUND && !i->size)
         return err_wrap(err, rc, "give --size to create the claim");
-    const char *request = json_path_cstr(claim, "spec.resources.requests.storage");
-    if (rc == 0 && i->size &&
-        quantity_text_value(str_of(i->size)) != quantity_text_value(str_of(request)))
-        return err_set(err, E_CONFLICT,
-                       "the claim %s exists and requests %s: delete it first, or omit --size", name,
-                       request);
+    if (rc == 0)
+        rc = volume_check_same_size(claim, i->size, err);
     if ((rc < 0 && rc != -E_NOT_FOUND) || json_path_str(claim, "spec.volumeName").n)
         return rc;
     rc = provision(s, i, rc == 0, err);

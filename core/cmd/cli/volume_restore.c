@@ -120,9 +120,16 @@ static int create_restore(struct session *s, const struct restore *r, const stru
     return volume_restore_create(&api, t->ns, t->name, spec, annotations, err);
 }
 
+struct waiting {
+    const struct restore *restore;
+    const struct target *target;
+    bool told; /* how to cancel */
+};
+
 static int check_restored(struct session *s, void *ctx, struct err *err)
 {
-    struct target *t = ctx;
+    struct waiting *w = ctx;
+    const struct target *t = w->target;
     struct json *restore;
     const int rc = session_get(s, volume_restore_path(s->arena, t->ns, t->name), &restore, err);
     if (rc < 0)
@@ -132,22 +139,22 @@ static int check_restored(struct session *s, void *ctx, struct err *err)
     if (volume_backup_has_phase(status, "Failed"))
         return err_set(err, E_GONE, "%s/%s: %s", t->ns, t->name, message);
     if (!volume_backup_has_phase(status, "Succeeded")) {
-        if (message[0] && volume_backup_has_phase(status, "Pending") && !t->told)
-            terminal_line(stderr,
-                          "The restore goes on if you interrupt this. To cancel it: kubectl delete "
-                          "volumerestore %s --namespace %s",
-                          t->name, t->ns);
-        t->told |= message[0] != 0;
+        if (message[0] && volume_backup_has_phase(status, "Pending") && !w->told) {
+            progress_clear(&s->progress);
+            restore_show_cancel(w->restore, t);
+            w->told = true;
+        }
         progress_update(&s->progress, "%s/%s: %s", t->ns, t->name,
                         message[0] ? message : "pending");
         return 0;
     }
     progress_clear(&s->progress);
+    const char *path = json_path_cstr(restore, "spec.path");
     if (json_path_bool(restore, "spec.undo", false))
         terminal_line(stdout, "Undid the last restore of %s/%s.", t->ns, t->name);
     else
-        terminal_line(stdout, "Restored %s/%s as of %s.", t->ns, t->name,
-                      json_path_cstr(status, "time"));
+        terminal_line(stdout, "Restored %s%s%s/%s as of %s.", path, path[0] ? " of " : "", t->ns,
+                      t->name, json_path_cstr(status, "time"));
     if (message[0])
         terminal_line(stderr, "Warning: %s.", message);
     return 1;
@@ -156,9 +163,11 @@ static int check_restored(struct session *s, void *ctx, struct err *err)
 /* After a failure, pods get an old volume back. A new one has no data, so it stays held. So does
  * one of --all: its pod may have others that are restored, and the next run must not repeat those.
  */
-static int await(struct session *s, const struct restore *r, struct target *t, struct err *err)
+static int await(struct session *s, struct waiting *w, struct target *t, struct err *err)
 {
-    const int rc = session_wait(s, 0, check_restored, t, err);
+    const struct restore *r = w->restore;
+    w->target = t;
+    const int rc = session_wait(s, 0, check_restored, w, err);
     struct err why = {0};
     if (rc == -E_GONE &&
         (r->all || !t->has_volume || t->state == TARGET_RESUMED || delete_restore(s, t, &why) < 0))
@@ -239,7 +248,7 @@ static int restore_one(struct session *s, struct restore *r, struct err *err)
             (void)!delete_restore(s, t, &ignored);
         return rc;
     }
-    if ((rc = await(s, r, t, err)) == 0)
+    if ((rc = await(s, &(struct waiting){.restore = r}, t, err)) == 0)
         restore_show_undo(s, r);
     return rc;
 }
@@ -247,6 +256,7 @@ static int restore_one(struct session *s, struct restore *r, struct err *err)
 static int run_all(struct session *s, const struct restore *r, struct err *err)
 {
     const bool is_partial = !r->undo && count_in(r, TARGET_FAILED);
+    struct waiting waiting = {.restore = r};
     int rc = 0;
     for (const struct target *t = r->targets; t && rc == 0; t = t->next)
         if (is_new(t))
@@ -255,7 +265,7 @@ static int run_all(struct session *s, const struct restore *r, struct err *err)
         return rc;
     for (struct target *t = r->targets; t; t = t->next) {
         struct err why = {0};
-        if (!is_left_out(t) && await(s, r, t, &why) < 0)
+        if (!is_left_out(t) && t->state != TARGET_DONE && await(s, &waiting, t, &why) < 0)
             terminal_line(stderr, "%s", why.text);
     }
     restore_show_undo(s, r);
@@ -281,15 +291,20 @@ static int restore_all(struct session *s, const struct restore *r, struct err *e
                        "claim's restored data back: keelson volume restore CLAIM --undo");
     if (due)
         rc = confirm(r,
-                     arena_printf(s->arena, "This replaces %s of %zu claims.",
-                                  r->undo ? "the restored files" : "all files", due),
+                     arena_printf(s->arena, "This replaces %s of %zu claim%s.",
+                                  r->undo ? "the restored files" : "all files", due,
+                                  due == 1 ? "" : "s"),
                      err);
     if (rc == 0)
         rc = r->dry_run ? finish_dry_run(r, err) : run_all(s, r, err);
     if (rc < 0 || !count_in(r, TARGET_FAILED))
         return rc;
-    return err_set(err, E_IO, "%zu of %zu claims %s %s", count_in(r, TARGET_FAILED), count,
-                   r->dry_run ? "would not be" : "were not", r->undo ? "undone" : "restored");
+    return err_set(err, E_IO, "%zu of %zu claim%s %s %s", count_in(r, TARGET_FAILED), count,
+                   count == 1 ? "" : "s",
+                   r->dry_run   ? "would not be"
+                   : count == 1 ? "was not"
+                                : "were not",
+                   r->undo ? "undone" : "restored");
 }
 
 static int describe(struct arena *a, struct restore *r, struct err *err)

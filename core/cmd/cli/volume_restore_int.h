@@ -52,7 +52,8 @@ struct target {
     struct point_query query;
     const struct target *group; /* the first of the claims that may share a pod with it, or NULL */
     struct str newest_run;      /* of the points of the claims that may share a pod with it */
-    bool told;                  /* how to cancel it */
+    struct str oldest_run;      /* likewise */
+    bool is_lost; /* FAILED: an undo finds no VolumeRestore of it that has succeeded */
     struct target *next;
 };
 
@@ -83,6 +84,7 @@ int restore_resolve(struct session *s, struct restore *r, struct err *err) MUST_
 void restore_show(struct session *s, const struct restore *r, FILE *to);
 /* A warning, if the repository of the target's point is known to be damaged. */
 void restore_show_damage(const struct restore *r, const struct target *t, FILE *to);
+void restore_show_cancel(const struct restore *r, const struct target *t);
 /* After success: the command that undoes it, if there is one. */
 void restore_show_undo(struct session *s, const struct restore *r);
 

@@ -13,7 +13,7 @@ enum { PASSES_MAX = 6 };
 
 struct group {
     const struct target *first, *failed;
-    struct str newest_run;
+    struct str newest_run, oldest_run;
     bool differs; /* in the times at which its points were read */
     bool changed; /* since the pass before */
 };
@@ -99,6 +99,9 @@ static int join_group(struct arena *a, struct map *groups, struct member *m, uns
         g->failed = t;
     if (str_cmp(json_path_str(point_of(t), "time"), g->newest_run) > 0)
         g->newest_run = json_path_str(point_of(t), "time");
+    if (point_of(t) &&
+        (!g->oldest_run.n || str_cmp(json_path_str(point_of(t), "time"), g->oldest_run) < 0))
+        g->oldest_run = json_path_str(point_of(t), "time");
     g->differs |= !str_eq(json_path_str(point_of(t), "readTime"),
                           json_path_str(point_of(g->first), "readTime"));
     g->changed |= pass == 1 || !str_eq(json_path_str(point_of(t), "snapshot"),
@@ -115,6 +118,7 @@ static void settle_member(struct session *s, const struct restore *r, const stru
     if (g) {
         t->group = g->first;
         t->newest_run = g->newest_run;
+        t->oldest_run = g->oldest_run;
     }
     if (is_elsewhere(t))
         settle(t, r->all ? TARGET_NO_BACKUP : TARGET_FAILED,
@@ -196,6 +200,34 @@ static const struct json *spec_to_query(struct arena *a, const struct restore *r
     return spec;
 }
 
+/* Without its VolumeRestore, only the time tells whether that --all may have restored it. */
+static const char *explain_lost(struct arena *a, const struct restore *r, const struct target *t)
+{
+    const struct str last = json_path_str(t->query.job, "status.replaced.time");
+    if (t->query.state == POINT_QUERY_SUCCEEDED && str_cmp(last, str_of(r->set)) < 0)
+        return "its node keeps nothing that this --all has replaced, so there is nothing to undo";
+    return arena_printf(a,
+                        "it no longer has the VolumeRestore of the --all of %s. See first whether "
+                        "its last restore is that one: keelson volume restore %s --undo "
+                        "--namespace %s --dry-run",
+                        r->set, t->name, t->ns);
+}
+
+static int query_lost(struct session *s, const struct restore *r, struct point_query **queries,
+                      struct err *err)
+{
+    size_t count = 0;
+    for (struct target *t = r->targets; t; t = t->next)
+        if (t->is_lost)
+            queries[count++] = &t->query;
+    const int rc =
+        count ? point_queries_run(s, queries, count, (struct point_query_options){0}, err) : 0;
+    for (struct target *t = r->targets; t; t = t->next)
+        if (t->is_lost && !(t->why = explain_lost(s->arena, r, t)))
+            return err_set(err, E_NOMEM, "out of memory");
+    return rc;
+}
+
 int restore_resolve(struct session *s, struct restore *r, struct err *err)
 {
     const struct point_query_options options = {.wait_for_node = !r->all};
@@ -209,6 +241,8 @@ int restore_resolve(struct session *s, struct restore *r, struct err *err)
             .ns = t->ns, .claim = t->name, .spec = spec_to_query(s->arena, r, t)};
         rc = choose_node(s, r, t, err);
     }
+    if (rc == 0)
+        rc = query_lost(s, r, p.queries, err);
     for (collect_open(r, &p); p.count && rc == 0; collect_open(r, &p)) {
         p.number++;
         rc = point_queries_run(s, p.queries, p.count, options, err);

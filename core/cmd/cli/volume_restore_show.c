@@ -65,9 +65,10 @@ static void show_restore(struct arena *a, const struct restore *r, const struct 
         terminal_line(to, "  Warning: it was made by another cluster, with the ID %s.",
                       json_path_cstr(point, "cluster"));
     if (str_cmp(json_path_str(point, "time"), t->newest_run) < 0)
-        terminal_line(
-            to, "  Warning: a claim that may share a pod with it has the later run " STR_FMT ".",
-            STR_ARG(t->newest_run));
+        terminal_line(to,
+                      "  Warning: a claim that may share a pod with it has the later run " STR_FMT
+                      ". For one run of both, if they have it: --time " STR_FMT,
+                      STR_ARG(t->newest_run), STR_ARG(t->oldest_run));
     if (!t->has_volume)
         return;
     if (!r->source && json_path_str(point, "volumeName").n &&
@@ -176,7 +177,32 @@ void restore_show(struct session *s, const struct restore *r, FILE *to)
             terminal_line(to, "%s/%s is left as it is: %s", t->ns, t->name, t->why);
 }
 
-/* ---- the command that undoes it ---- */
+/* ---- the commands that cancel and undo it ---- */
+
+/* By phase, because a claim may finish before the owner cancels, and --all --undo then needs its
+ * VolumeRestore. */
+void restore_show_cancel(const struct restore *r, const struct target *t)
+{
+    if (!r->all) {
+        terminal_line(stderr,
+                      "The restore goes on if you interrupt this. To cancel it: kubectl delete "
+                      "volumerestore %s --namespace %s",
+                      t->name, t->ns);
+        return;
+    }
+    terminal_line(
+        stderr,
+        "The restores go on if you interrupt this. To cancel all unfinished %s%s: kubectl "
+        "delete volumerestores --field-selector spec.backupName=%s,status.phase!=Succeeded %s%s",
+        r->undo ? "undos" : "restores from ", r->undo ? "" : r->backup_name,
+        r->undo ? "" : r->backup_name, r->claim.ns ? "--namespace " : "--all-namespaces",
+        r->claim.ns ? r->claim.ns : "");
+    if (!r->undo)
+        terminal_line(stderr,
+                      "Claims that have finished by then stay replaced until you run: keelson "
+                      "volume restore --all --undo%s%s",
+                      r->claim.ns ? " --namespace " : "", r->claim.ns ? r->claim.ns : "");
+}
 
 /* Quoted for a shell. */
 static void add_flag(struct buf *out, const char *name, const char *value)

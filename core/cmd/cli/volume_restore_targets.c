@@ -3,6 +3,7 @@
 #include "kube/object_restore/volume_restore.h"
 #include "kube/volume/storage.h"
 #include "kube/volume/volume_backup.h"
+#include "lib/codec/quantity.h"
 #include "lib/codec/time.h"
 
 enum { RESUME_MS = 24 * 3600 * 1000 }; /* as long as an undo is possible */
@@ -72,6 +73,31 @@ static int check_class(struct session *s, const char *name, struct err *err)
     return rc == -E_FORBIDDEN ? 0 : rc;
 }
 
+/* So that a dry run fails where the creation would. Not every user may read Namespaces. */
+static int check_new_claim(struct session *s, const struct volume_claim_options *o, const char *ns,
+                           struct err *err)
+{
+    struct quantity size;
+    if (quantity_parse(str_of(o->size), &size, err) < 0 || size.nano <= 0 ||
+        size.nano % quantity_from_i64(1, size.format).nano)
+        return err_set(err, E_INVALID, "--size: %s is not a number of bytes, such as 20Mi or 1Gi",
+                       o->size);
+    const int rc = session_get(s, session_path(s, "/api/v1/namespaces/", ns, ""), NULL, err);
+    if (rc == -E_NOT_FOUND)
+        return err_set(err, E_NOT_FOUND,
+                       "the namespace %s does not exist: check --namespace, or create it", ns);
+    if (rc < 0 && rc != -E_FORBIDDEN)
+        return rc;
+    return o->class_name ? check_class(s, o->class_name, err) : 0;
+}
+
+static void note_ignored(const struct target *t, const char *flag, bool is_ignored)
+{
+    if (is_ignored)
+        terminal_line(stderr, "Note: %s is ignored, because %s/%s already exists.", flag, t->ns,
+                      t->name);
+}
+
 static int find_named(struct search *x, struct err *err)
 {
     struct session *s = x->session;
@@ -96,7 +122,14 @@ static int find_named(struct search *x, struct err *err)
     if (r->undo && !t->has_volume)
         return err_set(err, E_NOT_FOUND, "%s/%s has no volume, so there is nothing to undo", ns,
                        r->words[0]);
-    return !t->exists && r->claim.class_name ? check_class(s, r->claim.class_name, err) : 0;
+    if (!t->exists)
+        return check_new_claim(s, &r->claim, ns, err);
+    if (volume_check_same_size(claim, r->claim.size, err) < 0)
+        return -E_CONFLICT;
+    note_ignored(t, "--node", r->claim.node && t->has_volume);
+    note_ignored(t, "--size", r->claim.size);
+    note_ignored(t, "--storage-class", r->claim.class_name);
+    return 0;
 }
 
 /* ---- the claims that a Backup selects ---- */
@@ -198,10 +231,15 @@ static int add_lost_member(struct search *x, struct str key)
         return -E_NOMEM;
     t->exists = t->has_volume = true;
     t->state = TARGET_FAILED;
-    t->why = arena_printf(a,
-                          "it no longer has the VolumeRestore of that --all. To see and undo its "
-                          "last restore: keelson volume restore %s --undo --namespace %s",
-                          name, ns_text);
+    struct json *other = NULL;
+    struct err ignored = {0}; /* then its node is asked */
+    t->is_lost =
+        session_get(x->session, volume_restore_path(a, t->ns, t->name), &other, &ignored) < 0 ||
+        !volume_backup_has_phase(json_get(other, "status"), "Succeeded");
+    t->why =
+        str_cmp(json_path_str(other, "metadata.creationTimestamp"), str_of(x->restore->set)) < 0
+            ? "that --all has not restored it, so there is nothing to undo"
+            : "it has had another restore or an undo since, so nothing of that --all can be undone";
     return 0;
 }
 

@@ -171,12 +171,18 @@ def bad_flags_and_refusals_change_nothing(h: Cluster) -> None:
                          ("data --from daily --path /a", '--path: Invalid value: "/a"'), ("data --from daily --path ./a", "--path: "),
                          ("new --from daily --source data --size 1Mi --node node9", "there is no node node9"),
                          ("new --from daily --source data --size 1Mi --node node1 --storage-class lcoal --dry-run", "StorageClass lcoal does not exist"),
+                         *((f"new --from daily --source data --size {size} --node node1 --dry-run", f"--size: {size} is not") for size in ("20MB", "20m", "0")),
+                         ("data --from daily --size 1Ki --dry-run", "the claim data exists and requests"),
                          ("data --from daily --time 2001-01-01T00:00:00Z", "oldest backup"), ("data --undo", "keeps nothing"),
                          ("--all --undo", "no VolumeRestore of an earlier --all"), ("new --from daily --size 1Mi --node node1", "no backup of that claim"),
                          ("new --from daily --source data --size 1Mi", "choose its node with --node")):
         said = h.volume(f"restore {words} --yes", 1)
         has(said, error)
         assert NO_POINT not in said, said
+    has(h.relay.run("volume", *"restore new -n shpo --from daily --source shop/data --size 1Mi --node node1 --dry-run".split(), status=1), "namespace shpo does not exist")
+    size = h.api().get("pvc", "data", NAMESPACE)["spec"]["resources"]["requests"]["storage"]
+    has(h.volume(f"restore data --from daily --node node2 --size {size} --storage-class other --dry-run"),
+        *(f"Note: {flag} is ignored" for flag in ("--node", "--size", "--storage-class")))
     has(h.volume("points dta"), "shop/dta has no backups, and there is no such claim")
     has(h.volume("points data --node node9", 1), "there is no node node9")
     has(h.relay.run("volume", "restore", "--all", "--from", "daily", "-n", "shpo", status=1), "no claim in the namespace shpo", "spec.volumes.selector")
@@ -229,7 +235,7 @@ def what_was_shown_is_restored_although_a_backup_follows(h: Cluster) -> None:
 def a_path_of_a_snapshot_is_restored_and_undone(h: Cluster) -> None:
     oldest, kubeconfig = h.points("data")[-1]["SNAPSHOT"], shutil.copy(h.relay.kubeconfig, f"{h.dir}/the owner's")
     said = h.relay.run("volume", "restore", "data", "-n", NAMESPACE, "--from", "daily", "--snapshot", oldest, "--path", "a", "--yes", "--kubeconfig", kubeconfig)
-    has(said, f"snapshot {oldest} replaces a.", "can no longer be undone", "This replaces a of shop/data.", "--kubeconfig '")
+    has(said, f"snapshot {oldest} replaces a.", "can no longer be undone", "This replaces a of shop/data.", "Restored a of shop/data as of", "--kubeconfig '")
     same(h.read("data"), "1 2")
     has(run_undo(h, said), "replaces a.")
     same(h.read("data"), "2 2")
@@ -304,10 +310,35 @@ def the_undo_of_all_names_a_claim_that_has_lost_its_restore(h: Cluster) -> None:
     has(h.volume("restore data --from daily --path nope --yes", 1), "does not have the path nope")
     same(h.restore_of("data"), {})
     remedy = "restore data --undo"
-    has(h.volume("restore --all --undo --yes", 1), "shop/data is left as it is", f"keelson volume {remedy} --namespace shop", "1 of 3 claims were not undone")
+    has(h.volume("restore --all --undo --yes", 1), "shop/data is left as it is", f"keelson volume {remedy} --namespace shop --dry-run", "1 of 3 claims were not undone")
     same(h.read("data", "log", "cache"), "5 5 6 6 6 6")
     h.volume(f"{remedy} --yes")
     same(h.read("data"), "6 6")
+    h.volume("restore --all --from daily --yes")
+    h.volume(f"{remedy} --yes")
+    said = h.volume("restore --all --undo --yes", 1)
+    has(said, "shop/data is left as it is: it has had another restore or an undo since")
+    assert remedy not in said, said
+
+
+def the_hint_of_all_cancels_what_is_unfinished(h: Cluster) -> None:
+    shop = shop_of(h)
+    shop.start("app", "data", "log")
+    wait_until_after(time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()))
+    with h.spawn("restore --all --from daily --yes") as process:
+        try:
+            said = read_until(process, "is using the volume")
+        finally:
+            process.kill()
+    has(said, "stay replaced until you run: keelson volume restore --all --undo --namespace shop")
+    [command] = re.findall(r"To cancel .*: kubectl (.*)$", said, re.M)
+    shop.restore_reaches("cache", "Succeeded")
+    pods.kubectl(h, *command.split())
+    same([claim for claim in ("data", "log", "cache") if h.restore_of(claim)], ["cache"])
+    shop.stop("app")
+    said = h.volume("restore --all --undo --yes", 1)
+    has(said, *(f"shop/{claim} is left as it is: its node keeps nothing that this --all has replaced" for claim in ("data", "log")), "of 1 claim.")
+    same((h.read("data", "log", "cache"), "--undo" in said), ("6 6 6 6 6 6", False))
 
 
 def a_backup_between_two_lists_does_not_part_a_pods_volumes(h: Cluster) -> None:
@@ -345,9 +376,11 @@ def a_resumed_all_keeps_its_points_and_what_can_be_undone(h: Cluster) -> None:
         finally:
             process.kill()
     same(([r.json["metadata"]["name"] for r in h.sent("POST", RESTORES)], h.read("data", "log", "cache")), (["log"], "7 7 7 7 7 7"))
+    assert "Restored shop/cache" not in said, said
     run_undo(h, said)
     same(h.read("data", "log", "cache"), "9 9 10 10 9 9")
-    same(h.volume("restore --all --from daily --dry-run").count(f"may share a pod with it has the later run {run}"), 1)
+    [older] = re.findall(f"may share a pod with it has the later run {run}.* --time (.*)", h.volume("restore --all --from daily --dry-run"))
+    same(h.volume(f"restore --all --from daily --time {older} --dry-run").count(f"from the run {older}"), 3)
 
 
 def change_lists(h: Cluster, change: Callable[[Object, Object], None], **routes: Any) -> None:
@@ -412,7 +445,7 @@ def a_partial_all_binds_only_its_own_command_and_spares_later_restores(h: Cluste
     has(everywhere(), *fresh)
     annotate("restore-set", began)
     annotate("restore-set-namespace", NAMESPACE)
-    has(h.volume("restore --all --from daily --yes"), passed_over, "Warning: shop/data is left as it is", "of 1 claims")
+    has(h.volume("restore --all --from daily --yes"), passed_over, "Warning: shop/data is left as it is", "of 1 claim.")
     same(h.read("data"), "mine mine")
 
 
@@ -533,6 +566,7 @@ def a_deleted_claim_of_a_node_that_is_down_comes_back_elsewhere(h: Cluster) -> N
     same(h.points("cache --node node1"), before)
     said = h.volume("restore media --from daily --size 20Mi --node node1")
     has(said, "a new volume gets all files", "on node2", "daily will not back up the new claim", "kubectl label pvc media")
+    assert "describe pvc media)" not in said, said
     same((h.read("media"), "To undo" in said), ("5 5", False))
 
 
@@ -546,7 +580,7 @@ sys.exit(run_steps(Cluster(1), the_last_release_restores_as_before) | run_steps(
     empty_values_are_refused_unless_a_release_took_them,
     what_was_shown_is_restored_although_a_backup_follows, a_path_of_a_snapshot_is_restored_and_undone, only_the_same_command_resumes_a_restore,
     a_user_without_the_right_to_list_restores_as_before, all_takes_the_selected_claims_and_is_undone,
-    the_undo_of_all_names_a_claim_that_has_lost_its_restore,
+    the_undo_of_all_names_a_claim_that_has_lost_its_restore, the_hint_of_all_cancels_what_is_unfinished,
     a_backup_between_two_lists_does_not_part_a_pods_volumes, a_resumed_all_keeps_its_points_and_what_can_be_undone,
     a_failed_list_leaves_out_only_what_may_share_a_pod, repeating_all_restores_only_what_was_left_out,
     a_partial_all_binds_only_its_own_command_and_spares_later_restores,

@@ -119,10 +119,14 @@ static void validate_update(struct write *w)
                           json_get(w->old, "spec"));
 }
 
+static const struct kind_field fields[] = {
+    {SELECTABLE("spec.backupName")}, {SELECTABLE("status.phase")}, {.selector = NULL}};
+
 const struct kind kind_volume_restore = {
     .group = MACHINE_GROUP,
     .resource = "volumerestores",
     .flags = KIND_STATUS | KIND_GENERATION,
+    .fields = fields,
     .validate = validate,
     .validate_update = validate_update,
 };
