@@ -183,6 +183,12 @@ void restore_show(struct session *s, const struct restore *r, FILE *to)
  * VolumeRestore. */
 void restore_show_cancel(const struct restore *r, const struct target *t)
 {
+    if (r->all && t->query.state == POINT_QUERY_UNSUPPORTED) { /* 0.4.0 has no such selector */
+        terminal_line(stderr,
+                      "The restores go on if you interrupt this. To cancel them, delete each "
+                      "unfinished one of: kubectl get volumerestores --all-namespaces");
+        return;
+    }
     if (!r->all) {
         terminal_line(stderr,
                       "The restore goes on if you interrupt this. To cancel it: kubectl delete "

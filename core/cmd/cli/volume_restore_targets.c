@@ -78,8 +78,8 @@ static int check_new_claim(struct session *s, const struct volume_claim_options 
                            struct err *err)
 {
     struct quantity size;
-    if (quantity_parse(str_of(o->size), &size, err) < 0 || size.nano <= 0 ||
-        size.nano % quantity_from_i64(1, size.format).nano)
+    if (quantity_parse(str_of(o->size), &size, err) < 0 ||
+        size.nano < quantity_from_i64(1, size.format).nano)
         return err_set(err, E_INVALID, "--size: %s is not a number of bytes, such as 20Mi or 1Gi",
                        o->size);
     const int rc = session_get(s, session_path(s, "/api/v1/namespaces/", ns, ""), NULL, err);
@@ -303,6 +303,13 @@ static int find_restore(struct session *s, struct restore *r, struct target *t, 
         return 0;
     if (!is_of_this_command(s->arena, r, restore))
         return volume_restore_conflict(t->ns, t->name, err);
+    const struct str ns = storage_annotation(restore, RESTORE_SET_NAMESPACE);
+    if (r->all && !r->undo && storage_annotation(restore, RESTORE_SET).n &&
+        !str_is(ns, r->claim.ns ? r->claim.ns : ""))
+        return err_set(err, E_EXISTS,
+                       "an --all %s --namespace%s" STR_FMT " is still restoring %s/%s: repeat that "
+                       "command to finish it, or delete its unfinished VolumeRestores",
+                       ns.n ? "with" : "without", ns.n ? " " : "", STR_ARG(ns), t->ns, t->name);
     t->state = TARGET_RESUMED;
     const struct str set = set_to_resume(s, r, t);
     if (set.n) {
@@ -326,12 +333,13 @@ static bool has_left_out(const struct map *claims, const struct json *restore)
     return false;
 }
 
+/* After mark_done. What still has the set is its undo. */
 static void keep_later_restores(struct restore *r)
 {
     for (struct target *t = r->targets; t; t = t->next) {
         if (t->state != TARGET_OPEN ||
-            str_is(storage_annotation(t->restore, RESTORE_SET), r->set) ||
-            str_cmp(json_path_str(t->restore, "metadata.creationTimestamp"), str_of(r->set)) <= 0)
+            (!str_is(storage_annotation(t->restore, RESTORE_SET), r->set) &&
+             str_cmp(json_path_str(t->restore, "metadata.creationTimestamp"), str_of(r->set)) <= 0))
             continue;
         t->state = TARGET_DONE;
         t->why = "it has had another restore or an undo since the --all that is resumed";
@@ -353,8 +361,6 @@ static int find_partial_set(struct session *s, struct restore *r, struct err *er
             r->set_from = t;
         }
     }
-    if (r->set)
-        keep_later_restores(r);
     map_done(&claims, NULL);
     return rc < 0 ? err_set(err, E_NOMEM, "out of memory") : 0;
 }
@@ -418,5 +424,7 @@ int restore_find_targets(struct session *s, struct restore *r, struct err *err)
     if (rc < 0 || !r->set)
         return rc;
     mark_done(s->arena, r);
+    if (r->set_from && !r->undo)
+        keep_later_restores(r);
     return recall_snapshots(s->arena, r, err);
 }

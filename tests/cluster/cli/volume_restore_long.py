@@ -449,6 +449,26 @@ def a_partial_all_binds_only_its_own_command_and_spares_later_restores(h: Cluste
     same(h.read("data"), "mine mine")
 
 
+def so_does_an_unfinished_all(h: Cluster) -> None:
+    shop = shop_of(h)
+    shop.start("app", "data", "log")
+    wait_until_after(time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()))
+    with h.spawn("restore --all --from daily --yes") as process:
+        try:
+            read_until(process, "is using the volume")
+        finally:
+            process.kill()
+    shop.restore_reaches("cache", "Succeeded")
+    wait_until_after(h.restore_of("cache")["metadata"]["annotations"]["machine.keelson.dev/restore-set"])
+    h.volume("restore cache --undo --yes")
+    has(h.relay.run("volume", "restore", "--all", "--from", "daily", "--dry-run", "--request-timeout=0", status=1),
+        "an --all with --namespace shop is still restoring shop/")
+    has(h.volume("restore --all --from daily --dry-run"), "Warning: shop/cache is left as it is")
+    shop.stop("app")
+    for claim in "data", "log":
+        shop.restore_reaches(claim, "Succeeded")
+
+
 def a_lost_backup_is_a_problem_unless_the_owner_chose_the_snapshot(h: Cluster) -> None:
     shop, target = shop_of(h), Path(h.dir, "target")
     h.back_up("15", "data", "log", "cache")
@@ -583,7 +603,7 @@ sys.exit(run_steps(Cluster(1), the_last_release_restores_as_before) | run_steps(
     the_undo_of_all_names_a_claim_that_has_lost_its_restore, the_hint_of_all_cancels_what_is_unfinished,
     a_backup_between_two_lists_does_not_part_a_pods_volumes, a_resumed_all_keeps_its_points_and_what_can_be_undone,
     a_failed_list_leaves_out_only_what_may_share_a_pod, repeating_all_restores_only_what_was_left_out,
-    a_partial_all_binds_only_its_own_command_and_spares_later_restores,
+    a_partial_all_binds_only_its_own_command_and_spares_later_restores, so_does_an_unfinished_all,
     a_lost_backup_is_a_problem_unless_the_owner_chose_the_snapshot, a_pod_that_starts_during_a_run_gets_one_moment,
     a_partners_retry_does_not_copy_a_restored_claim_again,
     other_clusters_unreadable_files_and_lack_of_space_are_pointed_out, a_recreated_backup_says_how_to_find_a_deleted_claim,
