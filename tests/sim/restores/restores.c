@@ -179,7 +179,8 @@ static void interrupt_command(struct restore *r, const char *command)
             app_delete_restore(claim);
 }
 
-/* Only a failure for want of a backup is final. */
+/* Only a failure for want of a backup is final. So is one for damage: a claim that is being
+ * restored again and again gets no backup that would repair it. */
 static const char *try_command(struct restore *r, const char *words, bool *ret_succeeded)
 {
     const char *time =
@@ -201,7 +202,7 @@ static const char *try_command(struct restore *r, const char *words, bool *ret_s
     if (reason)
         EACH_INCLUDED (claim, r)
             app_delete_restore(claim);
-    return is_promised(r) ? reason : NULL;
+    return is_promised(r) && restic_misses() == r->misses ? reason : NULL;
 }
 
 static bool run_command(struct restore *r, const char *words)
