@@ -163,7 +163,7 @@ static int prune(const struct restic_call *c, bool repacks, struct err *err)
 }
 
 static int forget_expired(const struct restic_call *c, struct restic_result *result,
-                          struct err *err)
+                          bool *has_forgotten, struct err *err)
 {
     CLEANUP_RESTIC_LISTING struct restic_listing snapshots = {0};
     int rc = restic_list_snapshots(c, "--tag=" RESTIC_TAG_CLUSTER, text(c, "cluster"), result,
@@ -175,16 +175,20 @@ static int forget_expired(const struct restic_call *c, struct restic_result *res
         if (!json_count(ids))
             break;
         rc = forget(c, ids, err);
+        *has_forgotten = true;
     }
     return rc;
 }
 
-/* It prunes each time: an earlier prune may have been skipped or have failed, and a backup that was
- * interrupted leaves data without a snapshot. */
+/* A prune locks the repository and reads every snapshot, so it follows only a deletion, or an
+ * attempt whose prune may have failed. During a restore, both are left to the next run. */
 int restic_expire(const struct restic_call *c, struct restic_result *result, struct err *err)
 {
-    const int rc = forget_expired(c, result, err);
-    return rc < 0 ? rc : prune(c, true, err);
+    bool is_due = json_path_bool(c->job, "retry", false);
+    if (restic_lane_sees_restore(RESTIC_SANDBOX_LOCK_FD))
+        return 0;
+    const int rc = forget_expired(c, result, &is_due, err);
+    return rc < 0 || !is_due ? rc : prune(c, true, err);
 }
 
 /* ---- backups ---- */

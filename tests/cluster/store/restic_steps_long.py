@@ -360,8 +360,10 @@ def a_prune_that_has_failed_is_repeated(top: Path) -> None:
     assert "denied" in result["error"], result
     same((len(m.files("snapshots")), pack.exists()), (1, True))
     m.server.fail()
-    m.step("expire", keep=1)
+    m.step("expire", keep=1, retry=True)
     assert not pack.exists()
+    m.server.fail(lambda method, key: (403, "denied") if method == "PUT" else None)
+    m.step("expire", keep=1)  # with nothing to delete, it takes no lock
 
 
 def beside(m: Machine) -> Machine:

@@ -11,7 +11,7 @@
  *            force           -> snapshot, sizeBytes, addedBytes, warning, sameDisk
  *   commit   snapshots, time, retry, incomplete
  *   expire   time, restoring forgets what `keep` no longer needs, except for the snapshots that are
- *                            keys of `restoring`, and frees unused space
+ *                            keys of `restoring`, and then frees unused space; with `retry`, always
  *   verify   part, parts, stored
  *                            -> damaged, warning. It reads that part of the data, from 1; parts 0:
  *                            none. Damage is no failure: the warning describes it, and what is lost

@@ -216,5 +216,7 @@ static void opened_to_verify(void *ctx, const struct operation_result *r)
 
 void volume_job_verify(struct volume_job *j)
 {
+    json_set_bool(&j->arena, j->arguments, "retry",
+                  volume_backup_has_phase(json_get(j->members[0], "status"), "Failed"));
     volume_job_step(j, "open", opened_to_verify);
 }
