@@ -282,11 +282,14 @@ static bool has_data_of(const struct restic_record *one, const struct restic_rec
     return false;
 }
 
-static bool are_of_one_attempt(const struct restic_record *a, const struct restic_record *b)
+/* A backup of what has just been restored proves nothing. */
+static bool are_of_one_attempt(const struct choice *c, const struct restic_record *a,
+                               const struct restic_record *b)
 {
+    const int64_t began_s = site_now_s() - (sim.now_ns - c->since_ns) / SECOND;
     EACH_RECORD (r)
-        if (is_committed(r) && cstr_eq(r->claim, a->claim) && cstr_eq(r->rows, a->rows) &&
-            has_data_of(r, b))
+        if (is_committed(r) && (cluster_of(r) != c->cluster || r->read_s < began_s) &&
+            cstr_eq(r->claim, a->claim) && cstr_eq(r->rows, a->rows) && has_data_of(r, b))
             return true;
     return false;
 }
@@ -298,10 +301,12 @@ static bool shared_a_pod(const struct restic_record *r)
     return since_s && *since_s < r->run_s;
 }
 
-void ledger_check_moment(const struct restic_record *a, const struct restic_record *b)
+void ledger_check_moment(const struct choice *c, const struct restic_record *a,
+                         const struct restic_record *b)
 {
     const struct restic_record *newer = a->read_s > b->read_s ? a : b, *older = newer == a ? b : a;
-    if (are_of_one_attempt(a, b) || cstr_eq(site_moment_of(a->rows), site_moment_of(b->rows)))
+    if (a->attempt == b->attempt || are_of_one_attempt(c, a, b) ||
+        cstr_eq(site_moment_of(a->rows), site_moment_of(b->rows)))
         return;
     const bool has_both = also_has(newer, older->claim) && !newer->attempt->forgotten;
     if (has_both || (is_same_run(a, b) && (also_has(older, newer->claim) || shared_a_pod(older))))

@@ -41,7 +41,8 @@ struct verdict ledger_judge(const struct choice *c, const char *claim, const cha
 /* Grows whenever that Backup gains or loses the backup of a claim. */
 unsigned ledger_count_changes(const char *backup);
 /* Of two claims of one pod that were restored together. */
-void ledger_check_moment(const struct restic_record *a, const struct restic_record *b);
+void ledger_check_moment(const struct choice *c, const struct restic_record *a,
+                         const struct restic_record *b);
 const char *ledger_describe(const struct restic_record *r);
 const char *ledger_describe_rows(const char *rows);
 

@@ -100,7 +100,7 @@ static void check_moments(struct restore *r)
     EACH_INCLUDED (a, r)
         for (const struct claim *b = r->cluster->objects.claims; b < a; b++)
             if (a->app == b->app && r->records[INDEX(r, a)] && r->records[INDEX(r, b)])
-                ledger_check_moment(r->records[INDEX(r, a)], r->records[INDEX(r, b)]);
+                ledger_check_moment(&r->choice, r->records[INDEX(r, a)], r->records[INDEX(r, b)]);
 }
 
 /* NULL: it has succeeded, or has failed for want of a backup, which may be damaged, or have expired
