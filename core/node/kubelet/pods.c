@@ -215,6 +215,19 @@ static void gone(struct node *n, const struct object *o)
     pod_wake(p);
 }
 
+/* In more than its status. */
+static bool was_edited(const struct object *old, const struct object *new)
+{
+    static const char *const parts[] = {"metadata.annotations", "metadata.labels", "metadata.generation"};
+    struct arena a CLEANUP_ARENA = {0};
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    const struct json *was = object_json(old, &a), *is = object_read(new, &a);
+    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
+        if (!json_equal(json_path(was, parts[i]), json_path(is, parts[i])))
+            return true;
+    return false;
+}
+
 static void changed(void *ctx, struct object *old, struct object *new)
 {
     struct node *n = ctx;
@@ -232,6 +245,10 @@ static void changed(void *ctx, struct object *old, struct object *new)
             return;
         }
     } else {
+        if (p->object && p->sources && p->state <= POD_RUNNING && was_edited(p->object, new)) {
+            sources_outdate(p);
+            sources_refresh(p);
+        }
         if (p->object)
             object_unref(p->object);
         p->object = object_ref(new);

@@ -22,6 +22,8 @@
 #include "node/kubelet/probes/probes.h"
 #include "node/kubelet/resources/allocation.h"
 #include "node/kubelet/status/events.h"
+#include "node/kubelet/volumes/sources.h"
+#include "node/kubelet/volumes/volumes.h"
 
 #include <signal.h>
 #include <stdarg.h>
@@ -139,12 +141,42 @@ void container_wait_for(struct container *c, enum container_state state, int64_t
 
 /* ---- beginning ---- */
 
+void container_resume(struct container *c)
+{
+    void (*next)(struct container *c) = c->refreshed;
+    if (!next)
+        return;
+    if (!container_still_wanted(c)) {
+        c->refreshed = NULL;
+        return;
+    }
+    const int64_t wait_ms = sources_wait_ms(c->pod);
+    if (wait_ms) {
+        loop_timer_set(c->pod->node->loop, &c->timer, wait_ms);
+    } else if (volumes_are_current(c->pod)) {
+        loop_timer_cancel(c->pod->node->loop, &c->timer);
+        c->refreshed = NULL;
+        next(c);
+    }
+}
+
+void container_refresh(struct container *c, void (*next)(struct container *c))
+{
+    if (c->pod->source != POD_SOURCE_API || c->pod->is_probe) { /* it refers to no objects */
+        next(c);
+        return;
+    }
+    sources_refresh(c->pod);
+    c->refreshed = next;
+    container_resume(c);
+}
+
 void container_begin(struct container *c)
 {
     c->never_ran = false;
     probes_reset(c);
     container_enter(c, CONTAINER_PULLING);
-    container_pull(c);
+    container_refresh(c, container_pull);
 }
 
 void container_now_running(struct container *c)
@@ -188,6 +220,9 @@ static void on_timer(void *ctx)
 {
     struct container *c = ctx;
     switch (c->state) {
+    case CONTAINER_PULLING:
+        pod_wake(c->pod);
+        break;
     case CONTAINER_PULL_FAILED:
         if (container_pull_backoff(c))
             break;
@@ -228,6 +263,7 @@ static void record_exit(struct container *c, const struct runtime_exit *e)
     probes_stop(c);
     loop_timer_cancel(c->pod->node->loop, &c->stop.timer);
     lifecycle_cancel(c);
+    sources_outdate(c->pod);
     i->exited = true;
     i->exit_code = e->code;
     i->signal = e->signal;

@@ -62,8 +62,9 @@ struct container {
     int64_t pull_delay_ms; /* next back-off of the image */
     int64_t crash_delay_ms;
     struct loop_timer timer;
-    struct usage_reading usage[2]; /* snapshot.c: the one before the last, the last */
-    int64_t entered_ms;            /* its state */
+    struct usage_reading usage[2];          /* snapshot.c: the one before the last, the last */
+    int64_t entered_ms;                     /* its state */
+    void (*refreshed)(struct container *c); /* see container_refresh; or NULL */
     struct action *hook;
     struct container_probes *probes;         /* probes/probes.h */
     struct container_allocation *allocation; /* resources/allocation.h */
@@ -90,6 +91,10 @@ struct container *pod_container_new(struct pod *p, const char *name,
 void pod_container_free(struct container *c);
 /* From IDLE: looks for the image, makes and starts. */
 void container_begin(struct container *c);
+/* In PULLING: calls `next` once the pod's ConfigMaps, Secrets and their volumes are current, or the
+ * API server has failed to respond. Until then, each sync of the pod calls container_resume. */
+void container_refresh(struct container *c, void (*next)(struct container *c));
+void container_resume(struct container *c);
 void container_enter(struct container *c, enum container_state state); /* asserts that it may */
 void container_ended(struct container *c, const struct runtime_exit *e);
 void container_lost(struct container *c); /* its sandbox died */

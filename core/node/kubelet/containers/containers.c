@@ -175,6 +175,8 @@ static bool restart_all(struct step *s)
 bool containers_work(struct step *s)
 {
     struct pod *p = s->pod;
+    for (size_t i = 0; i < p->container_count; i++)
+        container_resume(p->containers[i]);
     if (restart_all(s))
         return true;
     begin_ephemeral(p);

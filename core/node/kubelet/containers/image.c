@@ -93,7 +93,6 @@ static void take_image(struct container *c, const struct runtime_image *image)
     mem_free(c->image_config);
     c->image_config = mem_strndup(image->config_json.p, image->config_json.n);
     c->pull_delay_ms = 0;
-    env_files_fetch(c);
 }
 
 static void pulled(void *ctx, const struct runtime_result *r, const struct runtime_image *image)
@@ -119,6 +118,7 @@ static void pulled(void *ctx, const struct runtime_result *r, const struct runti
                    u->image, (long long)took / 1000, (long long)took % 1000, (long long)took / 1000,
                    (long long)took % 1000, (long long)image->size_bytes);
         take_image(c, image);
+        container_refresh(c, env_files_fetch); /* a pull can take minutes */
     }
     pull_free(u);
 }
@@ -171,6 +171,7 @@ static void looked_up(void *ctx, const struct runtime_result *r, const struct ru
         events_pod(c->pod, c, "Normal", "Pulled",
                    "Container image \"%s\" already present on machine and can be accessed by the pod", u->image);
         take_image(c, image);
+        env_files_fetch(c);
         pull_free(u);
     } else if (r->rc < 0 && r->rc != -E_NOT_FOUND) {
         events_pod(c->pod, c, "Warning", "InspectFailed", "Failed to inspect image \"%s\": %s",
@@ -193,10 +194,12 @@ static void loaded(void *ctx, const struct runtime_result *r, const struct runti
 {
     struct pull *u = ctx;
     const bool wanted = container_still_wanted(u->container);
-    if (wanted && r->rc < 0)
+    if (wanted && r->rc < 0) {
         fail(u->container, "ImageInspectError", r->message);
-    else if (wanted)
+    } else if (wanted) {
         take_image(u->container, image);
+        env_files_fetch(u->container);
+    }
     pull_free(u);
 }
 

@@ -99,7 +99,11 @@ void image_volume_set_up(struct step *s, struct volume *v, const struct json *so
     struct credentials credentials;
     struct str policy = json_path_str(source, "pullPolicy");
     int64_t wait_ms = v->pull_at_ms - loop_now_ms(v->pod->node->loop);
-    if (wait_ms > 0) {
+    if (v->pull_at_ms && wait_ms <= 0) { /* the pull secret may have been corrected meanwhile */
+        v->pull_at_ms = 0;
+        sources_refresh(v->pod);
+    }
+    if (wait_ms > 0 || (wait_ms = sources_wait_ms(v->pod)) > 0) {
         pod_wake_after(v->pod, wait_ms);
         return;
     }

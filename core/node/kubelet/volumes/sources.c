@@ -6,9 +6,11 @@
 #include "lib/base/str_buffer.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/pod.h"
+#include "node/kubelet/status/events.h"
 #include "node/kubelet/volumes/volumes.h"
 
 enum { RETRY_FIRST_MS = 500, RETRY_LONGEST_MS = 30 * 1000, KEY_BYTES = 560 };
+enum { CURRENT_MS = 500 }; /* containers that start one after the other share a response */
 
 struct source {
     struct node *node;
@@ -18,6 +20,9 @@ struct source {
     struct object *object;
     int64_t asked_ms, fetched_ms; /* when the newest answer was asked for; -1: none yet */
     int rc;                       /* of that answer */
+    int64_t answered_ms;
+    bool unanswered;              /* the last request failed, so that is only the last known state */
+    bool polled;                  /* the timer has asked */
     char *message;
     struct client_call *call;
     bool again; /* somebody needs an answer newer than the one under way */
@@ -30,11 +35,15 @@ struct hold { /* a pod looks at a source */
     struct pod *pod;
     struct source *source;
     int64_t since_ms;
+    unsigned awaited; /* responses to come until the source is current */
     int64_t stored_version; /* of the pod's offline copy; 0: none; -1: it says that there is no such object */
 };
 
 struct pod_sources { /* from a pod's first hold on */
     struct list holds;
+    int64_t outdated_ms;
+    int64_t wait_until_ms; /* 0: no refresh is under way */
+    size_t awaited;        /* holds */
 };
 
 struct sources {
@@ -99,11 +108,16 @@ void sources_free(struct sources *s)
 
 static void fetch(struct source *s);
 
-static void tell(struct source *s)
+/* Those that began to hold it after before_ms have not seen it yet. */
+static void tell(struct source *s, bool all, int64_t before_ms)
 {
     struct hold *h;
-    LIST_EACH (h, &s->holds, source_link)
-        volumes_changed(h->pod);
+    LIST_EACH (h, &s->holds, source_link) {
+        if (all || h->since_ms > before_ms)
+            volumes_changed(h->pod);
+        if (h->awaited && --h->awaited == 0 && --h->pod->sources->awaited == 0)
+            pod_wake(h->pod);
+    }
 }
 
 static void failed(struct source *s, int rc, const char *message)
@@ -161,20 +175,25 @@ static void restore_copy(struct hold *h)
 static void fetched(void *ctx, const struct client_reply *r)
 {
     struct source *s = ctx;
-    bool first = s->fetched_ms < 0;
+    const int64_t before_ms = s->fetched_ms;
+    const bool polled = s->polled;
     int64_t old = s->object ? s->object->resource_version : -1;
     int old_rc = s->rc;
     s->call = NULL;
+    s->polled = false;
+    s->answered_ms = loop_now_ms(s->node->loop);
     s->fetched_ms = s->asked_ms > s->fetched_ms ? s->asked_ms : s->fetched_ms;
     int rc = r->rc == 0 ? take(s, r->body) : r->rc;
+    s->unanswered = rc < 0 && rc != -E_NOT_FOUND && rc != -E_FORBIDDEN;
     if (rc == 0) {
         s->rc = 0;
         s->retry_ms = RETRY_FIRST_MS;
-        loop_timer_set(s->node->loop, &s->timer, SOURCE_REFRESH_MS);
+        if (old_rc < 0 || !loop_timer_armed(&s->timer))
+            loop_timer_set(s->node->loop, &s->timer, SOURCE_REFRESH_MS);
     } else {
         /* During an outage what was known stays good. */
-        bool known = s->object && rc != -E_NOT_FOUND && rc != -E_FORBIDDEN;
-        bool absent = s->rc == -E_NOT_FOUND && node_is_offline(s->node);
+        bool known = s->object && s->unanswered;
+        bool absent = s->rc == -E_NOT_FOUND && (s->unanswered || node_is_offline(s->node));
         failed(s, absent ? s->rc : known ? 0 : rc, r->rc < 0 ? r->message : err_text(rc));
     }
     if (rc == 0 || rc == -E_NOT_FOUND)
@@ -183,8 +202,7 @@ static void fetched(void *ctx, const struct client_reply *r)
         s->again = false;
         fetch(s);
     }
-    if (first || s->rc != old_rc || (s->object && s->object->resource_version != old) || !s->call)
-        tell(s);
+    tell(s, polled || s->rc != old_rc || (s->object && s->object->resource_version != old), before_ms);
 }
 
 static void fetch(struct source *s)
@@ -208,7 +226,9 @@ static void fetch(struct source *s)
 
 static void on_timer(void *ctx)
 {
-    fetch(ctx);
+    struct source *s = ctx;
+    s->polled = true;
+    fetch(s);
 }
 
 /* ---- holding ---- */
@@ -260,7 +280,7 @@ static struct hold *hold_get(struct pod *p, enum source_kind kind, const char *n
     if (h)
         return h;
     if (!p->sources) {
-        if (!(p->sources = mem_alloc(sizeof *p->sources)))
+        if (!(p->sources = mem_zalloc(sizeof *p->sources)))
             return NULL;
         list_init(&p->sources->holds);
     }
@@ -315,10 +335,69 @@ void sources_again(struct pod *p, enum source_kind kind, const char *name)
     loop_timer_set(p->node->loop, &h->source->timer, due > now ? due - now : 0);
 }
 
+/* ---- refreshing ---- */
+
+static bool holds_values(const struct source *s)
+{
+    return s->kind == SOURCE_CONFIG_MAP || s->kind == SOURCE_SECRET;
+}
+
+void sources_outdate(struct pod *p)
+{
+    if (p->sources)
+        p->sources->outdated_ms = loop_now_ms(p->node->loop);
+}
+
+void sources_refresh(struct pod *p)
+{
+    struct pod_sources *all = p->sources;
+    const int64_t now = loop_now_ms(p->node->loop);
+    struct hold *h;
+    if (!all || node_is_offline(p->node))
+        return;
+    if (now >= all->wait_until_ms || !all->awaited) /* otherwise refreshes could put off a start for ever */
+        all->wait_until_ms = now + SOURCE_WAIT_MS;
+    LIST_EACH (h, &all->holds, pod_link) {
+        struct source *s = h->source;
+        if (!holds_values(s))
+            continue;
+        if (s->asked_ms <= all->outdated_ms || now - (s->call ? s->asked_ms : s->answered_ms) >= CURRENT_MS)
+            fetch(s);
+        const bool hangs = now - s->asked_ms >= SOURCE_WAIT_MS;
+        all->awaited -= h->awaited > 0;
+        h->awaited = s->call && !hangs ? 1u + s->again : 0;
+        all->awaited += h->awaited > 0;
+    }
+}
+
+int64_t sources_wait_ms(struct pod *p)
+{
+    struct pod_sources *all = p->sources;
+    const int64_t now = loop_now_ms(p->node->loop);
+    struct hold *h;
+    if (!all || !all->wait_until_ms)
+        return 0;
+    if (all->awaited && now < all->wait_until_ms)
+        return all->wait_until_ms - now;
+    all->wait_until_ms = 0;
+    LIST_EACH (h, &all->holds, pod_link) {
+        const struct source *s = h->source;
+        if (holds_values(s) && (s->unanswered || (s->call && now - s->asked_ms >= SOURCE_WAIT_MS))) {
+            events_pod(p, NULL, "Warning", "FailedToRefresh",
+                       "The API server did not return %s \"%s\"; using the last known values", kind_text(s->kind), s->name);
+            break;
+        }
+    }
+    return 0;
+}
+
+/* ---- letting go ---- */
+
 static void release(struct hold *h)
 {
     struct source *s = h->source;
     char key[KEY_BYTES];
+    h->pod->sources->awaited -= h->awaited > 0;
     list_remove(&h->pod_link);
     list_remove(&h->source_link);
     mem_free(h);

@@ -1,7 +1,7 @@
 /*
- * The objects that volumes of this node's pods are made of: each fetched once, again every minute
- * while a pod holds it, and at once when another pod begins to. Few objects, so no watches: a
- * change is seen within SOURCE_REFRESH_MS, as with upstream's kubelet by default.
+ * The objects that volumes and variables of this node's pods are made of: each fetched once, again
+ * every minute while a pod holds it, and at once when another pod begins to or needs it to be
+ * current. Upstream's kubelet watches them instead, which costs an open request for each object.
  */
 #ifndef NODE_VOLUMES_SOURCES_H
 #define NODE_VOLUMES_SOURCES_H
@@ -10,7 +10,7 @@
 
 enum source_kind { SOURCE_CONFIG_MAP, SOURCE_SECRET, SOURCE_ACCOUNT, SOURCE_CLAIM,
                    /* of the cluster: */ SOURCE_VOLUME, SOURCE_RUNTIME_CLASS };
-enum { SOURCE_REFRESH_MS = 60 * 1000, SOURCE_SOON_MS = 2 * 1000 };
+enum { SOURCE_REFRESH_MS = 60 * 1000, SOURCE_SOON_MS = 2 * 1000, SOURCE_WAIT_MS = 5 * 1000 };
 
 int sources_new(struct node *n, struct sources **ret_sources) MUST_CHECK;
 void sources_free(struct sources *s);
@@ -22,6 +22,14 @@ int sources_read(struct pod *p, struct arena *a, enum source_kind kind, const ch
 void sources_prefetch(struct pod *p, enum source_kind kind, const char *name);
 /* What was read is not what is waited for: it is fetched again now, or when it is SOURCE_SOON_MS old. */
 void sources_again(struct pod *p, enum source_kind kind, const char *name);
+/* Whatever has been read so far is not current for this pod, which may itself have changed it. */
+void sources_outdate(struct pod *p);
+/* Fetches the pod's ConfigMaps and Secrets, except those that have only just been read. Until the
+ * responses come, and if they fail, sources_read gives the last known ones. */
+void sources_refresh(struct pod *p);
+/* How long they may still take, at most SOURCE_WAIT_MS from the refresh. The pod is woken by the last
+ * response, but not when the time is up. 0: go on; an event tells if one is not current. */
+int64_t sources_wait_ms(struct pod *p);
 void sources_let_go(struct pod *p, enum source_kind kind, const char *name); /* it is not needed any more */
 void sources_drop(struct pod *p); /* all that it holds */
 

@@ -401,6 +401,20 @@ bool volumes_work(struct step *s)
     return ready && !volume_copies_hold_back(p);
 }
 
+bool volumes_are_current(struct pod *p)
+{
+    if (p->volumes->stale) {
+        pod_wake(p);
+        return false;
+    }
+    for (size_t i = 0; i < p->volumes->count; i++) {
+        const struct volume *v = &p->volumes->at[i];
+        if (v->state == VOLUME_UPDATING && v->applying_hash != v->content_hash && !v->failure)
+            return false;
+    }
+    return true;
+}
+
 void volumes_set_paused(struct pod *p, bool paused)
 {
     if (paused) {

@@ -14,6 +14,8 @@ void volumes_free(struct pod *p);
 /* Begins what is missing or has changed. True when all are there; else the pod is woken. What is
  * wrong is told by FailedMount events. */
 bool volumes_work(struct step *s);
+/* No change is still to be written to a volume, unless that has failed. Else the pod is woken. */
+bool volumes_are_current(struct pod *p);
 void volumes_retry_images(struct pod *p); /* ends the back-off of its image volumes */
 /* Something that they are made of has changed. The pod is woken: at once, or, if it has many such
  * inputs, after a delay that gathers their changes, because each sync reads all of them. */

@@ -301,6 +301,8 @@ static void handle(void *ctx)
     struct fake_api *api = c->api;
     struct parts p;
     split(c->path, &p);
+    if (api->hangs && strstr(c->path, api->hangs))
+        return;
     if (api->down) {
         struct client_handlers h = c->h;
         void *hctx = c->ctx;

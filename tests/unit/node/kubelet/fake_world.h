@@ -37,6 +37,7 @@ struct fake_api {
     struct list objects, requests, calls;
     int64_t revision;
     bool down;
+    const char *hangs;    /* a request whose path has this text gets no response; or NULL */
     bool expires_watches; /* one that would miss a change gets 410; else it misses it */
     struct map changed;   /* resource -> the revision of its last change */
     const char *rejects; /* a patch whose body has this text is forbidden; or NULL */

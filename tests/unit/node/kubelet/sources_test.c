@@ -1,0 +1,234 @@
+/* Which values of its Secrets and ConfigMaps a container starts with, and at what cost. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "fake_world.h"
+#include "node/kubelet/volumes/sources.h"
+
+#define VARIABLE "\"envFrom\":[{\"configMapRef\":{\"name\":\"cm\",\"optional\":true}}]"
+#define APP      "\"containers\":[{\"name\":\"app\",\"image\":\"reg.example/i\"," VARIABLE "}]"
+#define VOLUME   "\"volumes\":[{\"name\":\"v\",\"configMap\":{\"name\":\"cm\"}}]"
+
+static struct world w;
+static struct arena a;
+
+static void put_value(const char *value)
+{
+    api_put(&w, "configmaps", "default", "cm",
+            arena_printf(&a, "{\"metadata\":{\"name\":\"cm\"},\"data\":{\"K\":\"%s\"}}", value));
+}
+
+static int setup(void **state)
+{
+    (void)state;
+    world_init(&w);
+    arena_init(&a, 1 << 24);
+    world_start_node(&w);
+    world_run(&w, 2000);
+    put_value("old");
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    world_done(&w);
+    arena_done(&a);
+    return mem_live_count() == 0 ? 0 : -1;
+}
+
+static void run(const char *spec)
+{
+    api_put_pod(&w, "p", spec);
+    world_run(&w, 200);
+}
+
+static void assert_started(unsigned times, const char *value)
+{
+    assert_int_equal(rt_count(&w, "container_start app"), times);
+    assert_non_null(strstr(rt_container(&w, "app")->spec, arena_printf(&a, "\"K=%s\"", value)));
+}
+
+static unsigned fetches(void)
+{
+    return api_count(&w, "GET", "/configmaps/cm");
+}
+
+static void a_container_sees_what_its_init_container_wrote(void **state)
+{
+    (void)state;
+    run("\"initContainers\":[{\"name\":\"first\",\"image\":\"i\"}]," APP);
+    put_value("new");
+    rt_exit(&w, "first", 0);
+    world_run(&w, 200);
+    assert_started(1, "new");
+}
+
+static void a_restart_finds_current_variables_and_files(void **state)
+{
+    (void)state;
+    run(VOLUME "," APP);
+    assert_started(1, "old");
+    put_value("new");
+    rt_exit(&w, "app", 0);
+    world_run(&w, 200);
+    assert_started(2, "new");
+    assert_string_equal(w.rt.files, "K=new:644;");
+    assert_null(strstr(strstr(buf_cstr(&w.rt.log), "attempt=1"), "volume_set"));
+}
+
+static void a_change_during_a_back_off_counts(void **state)
+{
+    (void)state;
+    run(APP);
+    rt_exit(&w, "app", 1);
+    world_run(&w, 200);
+    rt_exit(&w, "app", 1);
+    world_run(&w, 9000);
+    put_value("new");
+    world_run(&w, 2000);
+    assert_started(3, "new");
+}
+
+static void a_change_during_a_pull_counts(void **state)
+{
+    (void)state;
+    w.rt.image_missing = w.rt.hold_pulls = true;
+    run(APP);
+    world_run(&w, 5000);
+    put_value("new");
+    w.rt.hold_pulls = false;
+    world_run(&w, 3000);
+    assert_started(1, "new");
+}
+
+static void put_pull_secret(const char *base64)
+{
+    api_put(&w, "secrets", "default", "login",
+            arena_printf(&a, "{\"metadata\":{\"name\":\"login\"},\"data\":{\".dockercfg\":\"%s\"}}",
+                         base64));
+}
+
+static void assert_pull_follows_secret(const char *spec)
+{
+    w.rt.image_missing = true;
+    w.rt.pull_error = "unauthorized";
+    put_pull_secret("e30=");
+    run(arena_printf(&a, "\"imagePullSecrets\":[{\"name\":\"login\"}],%s", spec));
+    world_run(&w, 5000);
+    put_pull_secret("eyJyZWcuZXhhbXBsZSI6eyJhdXRoIjoiZFRwdyJ9fQ=="); /* for reg.example */
+    world_run(&w, 7000);
+    assert_int_equal(rt_count(&w, "image_pull"), 2);
+    assert_int_equal(rt_count(&w, "auth=[{\"auth\":\"dTpw\"}]"), 1);
+}
+
+static void the_next_pull_has_the_current_secret(void **state)
+{
+    (void)state;
+    assert_pull_follows_secret(APP);
+}
+
+static void the_next_pull_of_a_volume_has_the_current_secret(void **state)
+{
+    (void)state;
+    assert_pull_follows_secret(
+        "\"volumes\":[{\"name\":\"v\",\"image\":{\"reference\":\"reg.example/v\"}}],"
+        "\"containers\":[{\"name\":\"app\",\"image\":\"i\","
+        "\"volumeMounts\":[{\"name\":\"v\",\"mountPath\":\"/v\"}]}]");
+}
+
+static void a_change_of_the_pod_refreshes_its_volumes(void **state)
+{
+    (void)state;
+    run(VOLUME "," APP);
+    put_value("new");
+    api_replace(&w, &a, "pods", "default", "p", "\"labels\"",
+                "\"annotations\":{\"a\":\"1\"},\"labels\"");
+    world_run(&w, 200);
+    assert_string_equal(w.rt.files, "K=new:644;");
+}
+
+static void a_refusing_api_delays_no_restart(void **state)
+{
+    (void)state;
+    run(VOLUME "," APP);
+    w.api.down = true;
+    rt_exit(&w, "app", 0);
+    world_run(&w, 200);
+    assert_started(2, "old");
+}
+
+static void a_silent_api_delays_a_pod_once(void **state)
+{
+    (void)state;
+    run("\"containers\":[{\"name\":\"one\",\"image\":\"i\"},{\"name\":\"app\",\"image\":"
+        "\"i\"," VARIABLE "}]");
+    w.api.hangs = "/configmaps/";
+    rt_exit(&w, "one", 0);
+    rt_exit(&w, "app", 0);
+    world_run(&w, SOURCE_WAIT_MS + 200);
+    assert_started(2, "old");
+    world_run(&w, 2000);
+    assert_true(api_has_event(&w, "FailedToRefresh", "configmap \\\"cm\\\""));
+}
+
+static void a_deleted_object_stays_deleted_without_the_api(void **state)
+{
+    (void)state;
+    run(APP);
+    api_remove(&w, "configmaps", "default", "cm");
+    world_run(&w, SOURCE_REFRESH_MS + 1000);
+    w.api.down = true;
+    world_run(&w, SOURCE_REFRESH_MS);
+    rt_exit(&w, "app", 0);
+    world_run(&w, 200);
+    assert_int_equal(rt_count(&w, "container_start app"), 2);
+    assert_null(strstr(rt_container(&w, "app")->spec, "\"K="));
+}
+
+static void a_pod_is_deleted_while_it_waits(void **state)
+{
+    (void)state;
+    run(APP);
+    w.api.hangs = "/configmaps/";
+    rt_exit(&w, "app", 0);
+    world_run(&w, 200);
+    api_delete_pod(&w, "p", 30);
+    world_run(&w, 2000);
+    assert_null(api_get(&w, "pods", "default", "p"));
+    assert_started(1, "old");
+}
+
+static void a_start_and_each_idle_minute_cost_one_request(void **state)
+{
+    (void)state;
+    run(VOLUME "," APP);
+    assert_int_equal(fetches(), 1);
+    world_run(&w, 10 * SOURCE_REFRESH_MS + 1000);
+    assert_int_equal(fetches(), 11);
+}
+
+#define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        T(a_container_sees_what_its_init_container_wrote),
+        T(a_restart_finds_current_variables_and_files),
+        T(a_change_during_a_back_off_counts),
+        T(a_change_during_a_pull_counts),
+        T(the_next_pull_has_the_current_secret),
+        T(the_next_pull_of_a_volume_has_the_current_secret),
+        T(a_change_of_the_pod_refreshes_its_volumes),
+        T(a_refusing_api_delays_no_restart),
+        T(a_silent_api_delays_a_pod_once),
+        T(a_deleted_object_stays_deleted_without_the_api),
+        T(a_pod_is_deleted_while_it_waits),
+        T(a_start_and_each_idle_minute_cost_one_request),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
