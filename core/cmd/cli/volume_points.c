@@ -130,6 +130,27 @@ static void report_no_points(struct session *s, const struct points *p)
     volume_mention_deleted(s, p->ns, p->words[0]);
 }
 
+static bool has_point_of_node(const struct source *from, struct str node)
+{
+    for (const struct json *point = json_first(json_path(from->query.job, "status.points")); point;
+         point = point->next)
+        if (str_eq(json_path_str(point, "node"), node))
+            return true;
+    return false;
+}
+
+static void warn_of_damage(const struct source *from)
+{
+    for (const struct json *r = json_first(json_path(from->backup, "status.volumes.repositories"));
+         r; r = r->next)
+        if (json_path_bool(r, "damaged", false) &&
+            has_point_of_node(from, json_path_str(r, "node")))
+            terminal_line(stderr,
+                          "Warning: in the Backup %s, the repository of %s is damaged, so its "
+                          "points may lack data.",
+                          json_path_cstr(from->backup, "metadata.name"), json_path_cstr(r, "node"));
+}
+
 /* found: by all Backups. One that has nothing to do with the claim is mentioned only if that is 0.
  */
 static void warn_of_source(const struct points *p, const struct source *from, size_t found)
@@ -139,6 +160,7 @@ static void warn_of_source(const struct points *p, const struct source *from, si
         volume_backup_entry(from->backup, str_of(p->ns), str_of(p->words[0]));
     if (json_get(status, "point") || !found)
         point_query_warn(&from->query, from->backup, entry, "", stderr);
+    warn_of_damage(from);
     if (!json_get(status, "point") && json_get(entry, "time"))
         terminal_line(stderr, "Warning: %s has backed the claim up at %s, but: %s.",
                       json_path_cstr(from->backup, "metadata.name"), json_path_cstr(entry, "time"),

@@ -65,7 +65,7 @@ class Cluster(hosts.Hosts):
                                 stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
     def points(self, words: str) -> list[dict[str, str]]:
-        head, *rows = [line.split() for line in self.volume(f"points {words}").splitlines() if not line.startswith("[")]
+        head, *rows = [line.split() for line in self.volume(f"points {words}").splitlines() if not line.startswith(("[", "Warning: in the Backup daily, the repository"))]
         return [dict(zip(head, row, strict=True)) for row in rows]
 
     def use(self, pod: str, *claims: str, node: str = "node1") -> None:
@@ -547,6 +547,8 @@ def other_clusters_unreadable_files_and_lack_of_space_are_pointed_out(h: Cluster
 
     change_lists(h, change, **{f"GET {DAILY}": with_predecessor})
     same([(p["CLUSTER"], p["FILES"]) for p in h.points("data --from daily")[:3]], [("other", "incomplete"), ("predecessor", "complete"), ("this", "complete")])
+    listed = h.volume("points data --from daily")
+    assert listed.count("is damaged") == 1 and "in the Backup daily, the repository of node1 is damaged" in listed, listed
     said = h.volume("restore data --from daily --yes")
     has(said, "another cluster, with the ID copy", "it is incomplete", "cannot be undone", "repository of node1 is damaged", "another with --snapshot")
     assert "To undo" not in said and "node2" not in said, said
