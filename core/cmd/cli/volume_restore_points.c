@@ -7,12 +7,17 @@
  * pass if all were read at the same time.
  */
 #include "cmd/cli/volume_restore_int.h"
+#include "kube/volume/restore_point.h"
 #include "lib/codec/time.h"
 
 enum { PASSES_MAX = 6 };
 
 struct group {
     const struct target *first, *failed;
+    const struct target
+        *foreign; /* its point is of a cluster that this one does not descend from */
+    const struct json *any_point;
+    bool has_two_clusters;
     struct str newest_run, oldest_run;
     bool differs; /* in the times at which its points were read */
     bool changed; /* since the pass before */
@@ -85,6 +90,15 @@ static void settle_answered(struct session *s, const struct restore *r, struct t
                message[0] ? message : "it has no such backup");
 }
 
+static void note_cluster(struct group *g, const struct target *t)
+{
+    g->any_point = g->any_point ? g->any_point : point_of(t);
+    g->has_two_clusters |=
+        !str_eq(json_path_str(point_of(t), "cluster"), json_path_str(g->any_point, "cluster"));
+    if (str_is(json_path_str(t->query.job, "status.reason"), RESTORE_POINT_OTHER_CLUSTER))
+        g->foreign = t;
+}
+
 static int join_group(struct arena *a, struct map *groups, struct member *m, unsigned pass)
 {
     const struct target *t = m->target;
@@ -97,6 +111,8 @@ static int join_group(struct arena *a, struct map *groups, struct member *m, uns
         g->first = t;
     if (t->query.state == POINT_QUERY_FAILED)
         g->failed = t;
+    if (point_of(t))
+        note_cluster(g, t);
     if (str_cmp(json_path_str(point_of(t), "time"), g->newest_run) > 0)
         g->newest_run = json_path_str(point_of(t), "time");
     if (point_of(t) &&
@@ -133,6 +149,13 @@ static void settle_member(struct session *s, const struct restore *r, const stru
                             "it may share a pod with %s, which has failed; name it to restore it "
                             "alone",
                             g->failed->name));
+    else if (g->foreign && g->has_two_clusters)
+        settle(t, TARGET_FAILED,
+               arena_printf(s->arena,
+                            "only another cluster has such a backup of %s, and claims that may "
+                            "share a pod would get the data of two clusters; choose another "
+                            "--time, or name each claim to restore it alone",
+                            g->foreign->name));
     else if (!g->differs || !g->changed)
         settle_answered(s, r, t);
     else if (pass == PASSES_MAX)

@@ -393,6 +393,21 @@ def change_lists(h: Cluster, change: Callable[[Object, Object], None], **routes:
     h.intercept({f"GET {JOBS}/*": relay, **routes})
 
 
+def all_does_not_give_a_pod_the_data_of_two_clusters(h: Cluster) -> None:
+    def of_a_copy(*claims: str) -> None:
+        def change(spec: Object, status: Object) -> None:
+            if spec["claim"]["name"] in claims:
+                status["reason"], status["point"]["cluster"] = "OtherCluster", "copy"
+        change_lists(h, change)
+
+    of_a_copy("log")
+    has(h.volume("restore --all --from daily --dry-run", 1), "shop/data is left as it is: only another cluster has such a backup of log",
+        "2 of 3 claims would not be restored")
+    of_a_copy("data", "log")
+    has(h.volume("restore --all --from daily --dry-run"), "another cluster, with the ID copy", "This replaces all files of 3 claims")
+    h.intercept({})
+
+
 def a_failed_list_leaves_out_only_what_may_share_a_pod(h: Cluster) -> None:
     h.write("11", "data", "log", "cache")
     change_lists(h, lambda spec, status: status.update(phase="Failed", message="unreadable") if spec["claim"]["name"] == "log" else None)
@@ -604,6 +619,7 @@ sys.exit(run_steps(Cluster(1), the_last_release_restores_as_before) | run_steps(
     a_user_without_the_right_to_list_restores_as_before, all_takes_the_selected_claims_and_is_undone,
     the_undo_of_all_names_a_claim_that_has_lost_its_restore, the_hint_of_all_cancels_what_is_unfinished,
     a_backup_between_two_lists_does_not_part_a_pods_volumes, a_resumed_all_keeps_its_points_and_what_can_be_undone,
+    all_does_not_give_a_pod_the_data_of_two_clusters,
     a_failed_list_leaves_out_only_what_may_share_a_pod, repeating_all_restores_only_what_was_left_out,
     a_partial_all_binds_only_its_own_command_and_spares_later_restores, so_does_an_unfinished_all,
     a_lost_backup_is_a_problem_unless_the_owner_chose_the_snapshot, a_pod_that_starts_during_a_run_gets_one_moment,
