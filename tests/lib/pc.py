@@ -145,7 +145,8 @@ class Pc(Bed):
             console = self.console()
             if found := re.search(pattern, console[after:]):
                 return found
-            raise (AssertionError if running else GiveUp)(f"the console does not show {pattern!r}: {console[-1500:]}")
+            messages = "\n".join(re.findall(r"(?m)^\[ *\d+\.\d+\] .*", console[:-1500])[-60:])  # the status screen buries them
+            raise (AssertionError if running else GiveUp)(f"the console does not show {pattern!r}: {messages}\n{console[-1500:]}")
         return retry(shown, seconds, pause=0.1)
 
     def wait_ready(self, after: int = 0) -> None:
