@@ -11,6 +11,7 @@
 #include "controlplane/api/admission/system_writes.h"
 #include "controlplane/api/conversion/conversion.h"
 #include "controlplane/api/aggregate/aggregate.h"
+#include "controlplane/api/aggregate/path.h"
 #include "controlplane/api/audit/audit.h"
 #include "controlplane/api/audit/backends.h"
 #include "controlplane/api/machine/machine.h"
@@ -381,27 +382,14 @@ static void dispatch_resource(struct api_request *r)
         large_write_schedule(r, dispatch_verb);
 }
 
-/* Aggregated servers ignore ?watch for a single object, so only its path makes such a request a
- * watch. An unknown resource may become aggregated while the request waits. nonzero: answered. */
-static int correct_aggregated_verb(struct api_request *r)
-{
-    struct url without_query;
-    struct err err = {0};
-    if (!r->url.name.n || !cstr_eq(r->url.verb, "watch") || (r->kind && !aggregate_requested(r)))
-        return 0;
-    if (url_parse(&r->arena, "GET", r->url.path, &without_query, &err) < 0)
-        return fail_memory(r);
-    r->url.verb = without_query.verb;
-    return 0;
-}
-
 /* Streams last as long as they like. nonzero: answered. */
 static int check_timeout(struct api_request *r)
 {
     struct str text = url_param(&r->url, "timeout");
     struct err err = {0};
     int64_t ns;
-    if (cstr_eq(r->url.verb, "watch") || resource_connects(r->resource))
+    if (cstr_eq(r->url.verb, "watch") || resource_connects(r->resource) ||
+        (r->url.aggregated && aggregate_path_is_long_running(&r->url)))
         return 0;
     r->timeout_ms = REQUEST_MOST_MS;
     if (!text.n)
@@ -480,7 +468,7 @@ static void dispatch_current(struct api_request *r)
         return;
     if (aggregated) {
         aggregate_forward(r);
-        if (cstr_eq(r->url.verb, "watch"))
+        if (aggregate_path_is_long_running(&r->url))
             flow_begun(r);
         return;
     }
@@ -537,7 +525,7 @@ static void on_current(void *ctx, int rc)
     ASSERT(r->in_store);
     request_enter(r);
     r->in_store = false;
-    if (!r->ended && !r->resource && r->url.is_resource && !r->url.extra_segments)
+    if (!r->ended && !r->resource && r->url.is_resource && !r->url.extra_segments && !r->url.aggregated)
         find_resource(r); /* this replica may have lacked its CRD until now */
     if (r->ended)
         write_done(r);
@@ -667,12 +655,21 @@ static void set_connection(struct api_request *r, const struct api_peer *peer)
     r->connected_ms = peer->connected_ms;
 }
 
+/* Only a path that url_parse accepts can name a resource of this server. */
+static int read_target(struct api_request *r, struct str target, struct err *err)
+{
+    const int rc = url_parse(&r->arena, r->method, target, &r->url, err);
+    if (rc == 0 && r->url.is_resource && !r->url.extra_segments)
+        find_resource(r);
+    if (!aggregate_owns_target(r))
+        return rc;
+    return aggregate_path_parse(&r->arena, r->method, r->url.target, &r->url, err);
+}
+
 static void dispatch(struct api_request *r, const struct api_peer *peer)
 {
     set_connection(r, peer);
-    if (r->url.is_resource && !r->url.extra_segments)
-        find_resource(r);
-    if (correct_aggregated_verb(r) == 0 && check_timeout(r) == 0)
+    if (check_timeout(r) == 0)
         authenticate(r, peer);
 }
 
@@ -702,7 +699,7 @@ int api_handle(struct api *api, const struct api_call *call, const struct api_re
         else
             fail_memory(r);
     } else {
-        int rc = url_parse(&r->arena, r->method, call->target, &r->url, &err);
+        int rc = read_target(r, call->target, &err);
         if (rc < 0)
             fail_code(r, rc, err.text);
         else

@@ -15,6 +15,29 @@ struct search {
     bool failed;
 };
 
+bool endpoint_external(const struct json *service, int64_t port, struct endpoint *ret)
+{
+    if (!str_is(json_path_str(service, "spec.type"), "ExternalName"))
+        return false;
+    *ret = (struct endpoint){.external_name = json_path_cstr(service, "spec.externalName"),
+                             .addr.port = (uint16_t)port};
+    return true;
+}
+
+void endpoint_direct(struct arena *a, const struct endpoint *e, struct str ns, struct str name,
+                     int64_t port, const char *path, struct url_request_options *request)
+{
+    const char *own = arena_printf(a, STR_FMT "." STR_FMT ".svc", STR_ARG(name), STR_ARG(ns));
+    if (!own)
+        return;
+    request->server_name = own;
+    request->address = e->external_name ? (struct net_addr){0} : e->addr;
+    request->url =
+        str_of(arena_printf(a, "https://%s:%lld%s%s", e->external_name ? e->external_name : own,
+                            (long long)port, *path == '/' ? "" : "/", path));
+    request->host = arena_printf(a, "%s:%lld", own, (long long)port);
+}
+
 const struct json *endpoint_service_port(const struct json *service, int64_t number)
 {
     const struct json *m = json_first(json_path(service, "spec.ports"));

@@ -4,11 +4,21 @@
 #define API_ENDPOINT_H
 
 #include "controlplane/api/request.h"
+#include "lib/net/http/url_client.h"
 
 struct endpoint {
     struct str ip; /* in the arena */
     struct net_addr addr;
+    const char
+        *external_name; /* in the Service. If set, there is no ip, and addr has only a port. */
 };
+
+/* False, unless the Service is of type ExternalName. Its spec.ports do not count then. */
+bool endpoint_external(const struct json *service, int64_t port, struct endpoint *ret);
+/* Directs a request there. The server must prove the name NAME.NAMESPACE.svc, wherever it is.
+ * An external name is looked up, or reached through the proxy, as that of any URL. */
+void endpoint_direct(struct arena *a, const struct endpoint *e, struct str ns, struct str name,
+                     int64_t port, const char *path, struct url_request_options *request);
 
 /* The member of the Service's spec.ports with that number, or NULL. */
 const struct json *endpoint_service_port(const struct json *service, int64_t number);

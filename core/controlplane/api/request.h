@@ -32,14 +32,16 @@ enum { WRITE_RETRIES = 256 };
 /* ---- request_info.c ---- */
 struct url {
     struct str target; /* as it was sent: for the audit log and for other API servers */
-    struct str path;   /* without the query; decoded unless is_resource */
+    struct str path;   /* without the query; decoded if aggregated, or unless is_resource */
     struct url_query query;
     bool is_resource; /* below /api/VERSION or /apis/GROUP/VERSION, with a resource */
     const char *verb; /* "get", "list" ... or the lower-case method */
     struct str group, version, ns, resource, name, subresource; /* decoded; n == 0: none */
     struct str proxy_root; /* the path up to a proxy subresource, undecoded */
     struct str rest;       /* what follows that, as url_path_decode returns it; or empty */
-    bool extra_segments;   /* after the subresource: only aggregated API servers have such paths */
+    bool extra_segments;   /* after the subresource: no resource of this server has such paths */
+    bool aggregated;       /* read by aggregate/path.h; only such a request is passed on */
+    bool verb_in_path;     /* of an aggregated one: by the prefix "watch" or "proxy" */
 };
 
 /* -E_BAD_REQUEST: an encoded slash, a dot segment or a NUL in what names an object; -E_LIMIT. */

@@ -4,7 +4,6 @@
  * so that no two spellings of a path can mean different objects to different parts of the server.
  */
 #include "controlplane/api/request.h"
-#include "lib/codec/percent.h"
 
 #define NO_ROUTE "the server could not find the requested resource"
 
@@ -40,13 +39,6 @@ static const char *lower_method(const char *method)
     return "";
 }
 
-/* Another server gets the path as it was sent, and must not resolve it to what was not authorized. */
-static bool stays_below(struct arena *a, struct str rest)
-{
-    struct str path;
-    return percent_decode(a, rest, false, &path) == 0 && str_find(path, STR("/../")) < 0 && !str_ends(path, STR("/.."));
-}
-
 /* [namespaces/NS/]resource[/name[/subresource[/rest]]]; first: the first of these segments. */
 static int parse_resource(struct path_reader *r, struct url *u, struct str first, struct err *err)
 {
@@ -67,7 +59,6 @@ static int parse_resource(struct path_reader *r, struct url *u, struct str first
         return err_set(err, E_BAD_REQUEST, "empty segment in the path");
     if (u->group.n) {
         u->extra_segments = r->rest.n > 1;
-        r->refused |= u->extra_segments && !stays_below(r->arena, r->rest);
         return 0;
     }
     if (str_is(u->subresource, "proxy")) {

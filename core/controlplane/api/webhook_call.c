@@ -1,6 +1,6 @@
 /*
  * One call of a webhook over HTTPS. Redirects are not followed (CVE-2020-8555). A Service is
- * reached at one of its ready endpoints, without a proxy.
+ * reached at one of its ready endpoints, without a proxy, or at its external name.
  */
 #include <stdio.h>
 #include <string.h>
@@ -22,31 +22,37 @@ struct webhook_call {
     void *ctx;
 };
 
-static int find_service(struct api *api, struct arena *a, const struct json *to,
-                        struct url_request_options *o, struct err *err)
+static int find_endpoint(struct api *api, struct arena *a, struct str ns, struct str name,
+                         int64_t port, struct endpoint *ret, struct err *err)
 {
-    struct str ns = json_path_str(to, "namespace"), name = json_path_str(to, "name");
-    int64_t port = json_path_i64(to, "port", 443);
-    struct endpoint chosen;
     const struct json *service = object_load(api, a, "", "services", ns, name, NULL);
     if (!service)
         return err_set(err, E_NOT_FOUND, "service \"" STR_FMT "\" not found", STR_ARG(name));
+    if (endpoint_external(service, port, ret))
+        return 0;
     const struct json *m = endpoint_service_port(service, port);
     if (!m)
         return err_set(err, E_NOT_FOUND, "no service port %lld found for service \"" STR_FMT "\"",
                        (long long)port, STR_ARG(name));
-    int rc = endpoint_choose(api, a, service, m, &chosen);
+    int rc = endpoint_choose(api, a, service, m, ret);
     if (rc == -E_NOMEM)
         return err_set(err, E_NOMEM, "out of memory");
     if (rc < 0)
         return err_set(err, E_UNAVAILABLE, "no endpoints available for service \"" STR_FMT "\"",
                        STR_ARG(name));
-    const char *path = json_path_cstr(to, "path");
-    o->address = chosen.addr;
-    o->host = arena_printf(a, "%s.%s.svc:%lld", name.p, ns.p, (long long)port);
-    o->url = str_of(
-        arena_printf(a, "https://%s%s%s", o->host ? o->host : "", *path == '/' ? "" : "/", path));
     return 0;
+}
+
+static int find_service(struct api *api, struct arena *a, const struct json *to,
+                        struct url_request_options *o, struct err *err)
+{
+    const struct str ns = json_path_str(to, "namespace"), name = json_path_str(to, "name");
+    const int64_t port = json_path_i64(to, "port", 443);
+    struct endpoint chosen = {0};
+    const int rc = find_endpoint(api, a, ns, name, port, &chosen, err);
+    if (rc == 0)
+        endpoint_direct(a, &chosen, ns, name, port, json_path_cstr(to, "path"), o);
+    return rc;
 }
 
 /* Without a caBundle, the default roots apply. */

@@ -286,14 +286,16 @@ def gone(c):
 
 
 def a_service(c):
-    """Found as a service, which is not there."""
+    """Found as a service, which is not there at first."""
     backend.start()
-    client = {"service": {"namespace": "default", "name": "missing", "path": "/convert"}, "caBundle": backend.bundle()}
+    client = {"service": {"namespace": "default", "name": "hook", "path": "/convert", "port": backend.port}, "caBundle": backend.bundle()}
     c.api.apply(definition("v1", client))
     c.api.wait_condition("crd", f"crontabs.{GROUP}", "Established")
     make(c, "v1", "one", host="a:1")
     got = ask(c, "GET", path("v2", "one"), status=500)
-    expect('service "missing" not found' in got["message"], got)
+    expect('service "hook" not found' in got["message"], got)
+    c.api.create({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "hook"}, "spec": {"type": "ExternalName", "externalName": "localhost"}})
+    expect(ask(c, "GET", path("v2", "one"))["port"] == "1", "converted at the external name")
 
 
 run(Control(), (
@@ -307,5 +309,5 @@ run(Control(), (
     ("field selectors see the version that is asked for", selected_fields),
     ("a webhook that lies is not believed", lies),
     ("a webhook that is gone blocks only what needs it", gone),
-    ("a service that is not there is named", a_service),
+    ("a service that is not there is named, and an external name is followed", a_service),
 ))

@@ -18,7 +18,7 @@ import cluster
 import host_node
 from backend import Backend
 from control import Control, expect, run
-from pods import thing
+from pods import same, thing
 from waiting import DEADLINE, until
 
 GROUP = "wardle.example.com"
@@ -121,7 +121,7 @@ class Wardle(Backend):
 
     def console(self, h, query):
         self.console_headers = h.headers
-        if h.headers["Upgrade"] and query != "refuse":
+        if h.headers["Upgrade"] and query != "refuse=1":
             h.wfile.write(b"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nX-Reply: b\r\n\r\n")
             h.wfile.write(h.rfile.read(4).upper())
             h.close_connection = True
@@ -259,10 +259,68 @@ def used(c):
     expect(user["cn"] == "front-proxy-client" and authorization is None, f"our certificate, not the client's credentials: {user}")
     expect(user["name"] == "kubernetes-admin" and "system:masters" in user["groups"] and "system:authenticated" in user["groups"], user)
     expect(any("credential-id" in k for k in user["extra"]), user)
-    selected = FLUNDERS + "?labelSelector=a+in+(" + "%2C".join(f"value{i}" for i in range(1000)) + ")"
+    selected = FLUNDERS + "?labelSelector=a+in+%28" + "%2C".join(f"value{i}" for i in range(1000)) + "%29"
     expect(c.request("GET", selected)[0] == 200 and wardle.last_proxied()[1] == selected, "a long query, byte for byte")
     c.k("delete", "flunder", "one", "--wait=false")
     expect(not wardle.flunders, "deleted")
+
+
+# Method, path below APIS, what upstream authorizes (verb, resource, name, namespace), and its spelling for the server.
+PATHS = (
+    ("POST", "/watch/namespaces/n/deployments/web/tap", ("watch", "deployments/tap", "web", "n"), None),
+    ("POST", "/watch/namespaces/n/deployments//tap", ("watch", "deployments/tap", "", "n"), None),
+    ("POST", "/watch/namespaces/n/tap", ("watch", "tap", "", "n"), None),
+    ("GET", "/namespaces/n/machines/m/vnc/screenshot", ("get", "machines/vnc", "m", "n"), None),
+    ("GET", "/namespaces/n/machines/m/vnc//./x/", ("get", "machines/vnc", "m", "n"), None),
+    ("PUT", "/proxy/namespaces/n/machines/m/a/b", ("proxy", "machines", "m", "n"), None),
+    ("GET", "/namespaces//machines", ("list", "machines", "", ""), None),
+    ("DELETE", "/machines//a", ("deletecollection", "machines/a", "", ""), None),
+    ("PATCH", "/namespaces/n/status/x", ("patch", "namespaces/status", "n", "n"), None),
+    ("GET", "/namespaces/n//m", ("get", "", "m", "n"), None),
+    ("GET", "/machines/m?watch=1", ("get", "machines", "m", ""), None),
+    ("GET", "/machines?fieldSelector=metadata.name%3Dm", ("list", "machines", "m", ""), None),
+    ("GET", "/watch/machines?fieldSelector=metadata.name%3Dm", ("watch", "machines", "", ""), None),
+    ("GET", "/namespaces%2Fn/machines/a%2fb", ("get", "machines/b", "a", "n"), "/namespaces/n/machines/a/b"),
+    ("GET", "/machines/*/%61%7b:%40%3f%252F", ("get", "machines/a{:@?%2F", "*", ""), "/machines/%2A/a%7B:@%3F%252F"),
+    ("GET", "/machines?z=2&a=(b%20c)&z=1&x=1;watch=1&y=%zz&e", ("list", "machines", "", ""), "/machines?a=%28b+c%29&e=&z=2&z=1"))
+
+
+def paths(c: Control) -> None:
+    for method, path, (verb, resource, name, namespace), spelled in PATHS:
+        status, _, body = c.request(method, APIS + path, Impersonate_User="joe")
+        scope = f'in the namespace "{namespace}"' if namespace else "at the cluster scope"
+        expect(status == 403, f"{method} {path}: {status}")
+        refusal = json.loads(body)
+        expect(refusal["message"].endswith(f'cannot {verb} resource "{resource}" in API group "{GROUP}" {scope}') and
+               refusal["details"].get("name", "") == name, f"{method} {path}: {refusal}")
+        expect(b"no such path" in c.request(method, APIS + path)[2], f"{method} {path} was answered here")
+        same(wardle.last_proxied()[:2], (method, APIS + (spelled or path)))
+    expect(b"no such path" in c.request("GET", APIS + "//")[2], "an empty segment after the version")
+    expect(b"cannot post path" in c.request("POST", APIS, Impersonate_User="joe")[2], "without a resource, the method is the verb")
+    for path in "/watch", "/machines/./a", "/machines/a%2F..%2Fb", "/machines/a%00":
+        same((path, c.request("GET", APIS + path)[0]), (path, 400))
+    for path in "/watch/namespaces/default/deployments/a/scale", "/namespaces/default/deployments/a/scale/x":
+        same((path, c.request("GET", "/apis/apps/v1" + path)[0]), (path, 404))
+
+
+def external_name(c: Control) -> None:
+    """The certificate is for the name of the Service `hook`, and for localhost."""
+    def register(service: str, external: str) -> None:
+        c.api.apply(thing("Service", service, spec={"type": "ExternalName", "externalName": external}),
+                    thing("APIService", f"v1.{GROUP}", "apiregistration.k8s.io/v1", spec={
+                        "group": GROUP, "version": "v1", "groupPriorityMinimum": 100, "versionPriority": 100, "caBundle": wardle.bundle(),
+                        "service": {"namespace": "default", "name": service, "port": wardle.port}}))
+
+    register("other", "localhost")
+    expect("certificate" in condition(c, "False", "FailedDiscoveryCheck")["message"], "the external name was verified")
+    c.api.delete("service", "hook")
+    register("hook", "localhost")
+    condition(c, "True", "Passed")
+    same((c.request("GET", CONSOLE)[0], wardle.console_headers["Host"]), (200, f"localhost:{wardle.port}"))
+    expect(upgrade(c, CONSOLE).endswith(b"PING"), "an upgrade")
+    redirects(c)
+    wardle.stop()
+    same(c.request("GET", CONSOLE, connection="Upgrade", upgrade="websocket")[0], 503)
 
 
 def watched(c):
@@ -366,8 +424,8 @@ def transparent(c: Control) -> None:
 
 
 def refused_upgrade(c: Control) -> None:
-    out = upgrade(c, CONSOLE + "?refuse", behind=f"GET {FLUNDERS}/second HTTP/1.1\r\nHost: k\r\n\r\n".encode())
-    expect(out.count(b"HTTP/1.1") == 1 and wardle.last_proxied()[1] == CONSOLE + "?refuse", out)
+    out = upgrade(c, CONSOLE + "?refuse=1", behind=f"GET {FLUNDERS}/second HTTP/1.1\r\nHost: k\r\n\r\n".encode())
+    expect(out.count(b"HTTP/1.1") == 1 and wardle.last_proxied()[1] == CONSOLE + "?refuse=1", out)
     expect(b"sandbox " in out and b"clear-site-data" not in out, out)
 
 
@@ -472,6 +530,7 @@ run(Control(), (
     ("watches stream", watched),
     ("its objects own others, and go with their owners and namespaces", collected),
     ("who may is decided here", allowed),
+    ("every path reaches it, authorized and spelled as upstream does", paths),
     ("its responses are sandboxed for browsers", sandboxed),
     ("headers and upgrades pass, but not credentials", transparent),
     ("nothing passes after a refused upgrade", refused_upgrade),
@@ -481,4 +540,5 @@ run(Control(), (
     ("a metrics-server answers in our place while it is available", metrics),
     ("a server that is gone says so and blocks nothing else", gone),
     ("a server that is not trusted is not asked", not_trusted),
+    ("a server is reached at the external name of its Service", external_name),
 ))

@@ -16,17 +16,23 @@ from pods import thing  # noqa: E402
 
 class Denier(Backend):
     def serve(self, h: Any, path: str, review: Object) -> None:
-        response = {"uid": review["request"]["uid"], "allowed": False, "status": {"message": f"called at {path}"}}
+        response = {"uid": review["request"]["uid"], "allowed": False, "status": {"message": f"called at {path} of {h.headers['Host']}"}}
         self.answer(h, 200, {"apiVersion": review["apiVersion"], "kind": review["kind"], "response": response})
 
 
-def finds_an_endpoint(c: Control) -> None:
-    backend, labels = Denier(), {"hooked": "true"}
-    item = thing("ConfigMap", "s", metadata={"name": "s", "namespace": "default", "labels": labels})
-    c.api.create(thing("ValidatingWebhookConfiguration", "it", admission.GROUP, webhooks=[{
+def add_webhook(c: Control, backend: Backend, service: str, port: int) -> Object:
+    """Returns an object that it matches."""
+    labels = {"hooked": "true"}
+    c.api.apply(thing("ValidatingWebhookConfiguration", "it", admission.GROUP, webhooks=[{
         "name": "x.example.com", "rules": [admission.writes("", "configmaps")], "objectSelector": {"matchLabels": labels},
-        "clientConfig": {"service": {"namespace": "default", "name": "hook", "path": "/deny", "port": 8443}, "caBundle": backend.bundle()},
+        "clientConfig": {"service": {"namespace": "default", "name": service, "path": "/deny", "port": port}, "caBundle": backend.bundle()},
         "sideEffects": "None", "admissionReviewVersions": ["v1"], "timeoutSeconds": 30}]))
+    return thing("ConfigMap", "s", metadata={"name": "s", "namespace": "default", "labels": labels})
+
+
+def finds_an_endpoint(c: Control) -> None:
+    backend = Denier()
+    item = add_webhook(c, backend, "hook", 8443)
     failed = 'failed calling webhook "x.example.com": failed to call webhook: '
     expect_refusal(c.api, item, failed + 'service "hook" not found')
     c.api.create(thing("Service", "hook", spec={"ports": [{"port": 8443}]}))
@@ -36,7 +42,17 @@ def finds_an_endpoint(c: Control) -> None:
     expect_refusal(c.api, item, 'admission webhook "x.example.com" denied the request: called at /deny')
 
 
+def follows_an_external_name(c: Control) -> None:
+    """The certificate is for the name of the Service `hook`, and for localhost."""
+    backend = Denier()
+    c.api.delete("service", "hook")
+    for service, refusal in ("other", "certificate"), ("hook", f"called at /deny of hook.default.svc:{backend.port}"):
+        c.api.create(thing("Service", service, spec={"type": "ExternalName", "externalName": "localhost.", "ports": [{"port": 1}]}))
+        expect_refusal(c.api, add_webhook(c, backend, service, backend.port), refusal)
+
+
 if __name__ == "__main__":
     host_node.enter_namespace()
     host_node.make_link()
-    run(Control(), [("the control plane starts", Control.start), ("the API server finds an endpoint of the Service", finds_an_endpoint)])
+    run(Control(), [("the control plane starts", Control.start), ("the API server finds an endpoint of the Service", finds_an_endpoint),
+                    ("it follows an ExternalName Service, and verifies the Service's name", follows_an_external_name)])

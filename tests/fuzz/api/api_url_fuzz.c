@@ -1,7 +1,8 @@
 /*
  * No spelling of a target means one thing to the API server and another to what it is passed on to:
- * a kubelet, or the server behind a proxy.
+ * a kubelet, an aggregated API server, or the server behind a proxy.
  */
+#include "controlplane/api/aggregate/path.h"
 #include "controlplane/api/request.h"
 #include "lib/base/assert.h"
 #include "lib/net/pod_options.h"
@@ -68,12 +69,29 @@ static void check_proxy_path(struct arena *a, struct str admitted)
     ASSERT(url_path_decode(a, buf_str(&target), &served, NULL) == 0 && str_eq(served, admitted));
 }
 
+static void check_aggregated(struct arena *a, struct str target)
+{
+    struct url u, served;
+    if (aggregate_path_parse(a, "GET", target, &u, NULL) < 0)
+        return;
+    check_name(u.ns);
+    check_name(u.name);
+    check_name(u.resource);
+    check_name(u.subresource);
+    const struct str sent = str_of(aggregate_path_target(a, &u));
+    ASSERT(aggregate_path_parse(a, "GET", sent, &served, NULL) == 0);
+    ASSERT(str_eq(served.path, u.path) && cstr_eq(served.verb, u.verb));
+    ASSERT(served.query.count == u.query.count && !served.query.dropped);
+    ASSERT(str_eq(url_param(&served, "fieldSelector"), url_param(&u, "fieldSelector")));
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     CLEANUP_ARENA struct arena a = {0};
     struct url u;
     struct err err = {0};
     arena_init(&a, MAX_BYTES);
+    check_aggregated(&a, str_make(data, size));
     if (url_parse(&a, size % 2 ? "GET" : "POST", str_make(data, size), &u, &err) < 0)
         return 0;
     check_name(u.ns);

@@ -19,6 +19,7 @@
 #define API_AGGREGATE_AGGREGATE_H
 
 #include "controlplane/api/aggregate/headers.h"
+#include "controlplane/api/endpoint.h"
 #include "controlplane/api/request.h"
 #include "kube/client/client.h"
 #include "lib/net/http/url_client.h"
@@ -77,6 +78,8 @@ struct list *aggregates_all(struct api *api);
 struct client *aggregates_client(struct api *api);
 /* As aggregate_find, but NULL while a built-in group version takes precedence. CRDs never do. */
 struct aggregate *aggregate_serving(struct api *api, struct str group, struct str version);
+/* Whether r->url.target is below a group version of aggregate_serving, even if url_parse has refused it. */
+bool aggregate_owns_target(struct api_request *r);
 /* Whether the request is for another server. Only its group version decides that. */
 bool aggregate_requested(struct api_request *r);
 /* Responds to such a request, once it is authorized. */
@@ -96,8 +99,8 @@ int outbound_start(struct aggregate *g, const struct user *user, struct aggregat
 /* The same for a JSON document that the API server itself reads. etag may be "". */
 int outbound_get(struct aggregate *g, const char *etag, struct url_request_options request,
                  struct url_request **ret_request, struct err *err) MUST_CHECK;
-/* Where the service is: one of its ready endpoints. reason: upstream's for the condition. */
-int aggregate_place(struct aggregate *g, struct net_addr *ret, const char **ret_reason,
+/* Where the service is: a ready endpoint, or its external name. reason: upstream's for the condition. */
+int aggregate_place(struct aggregate *g, struct arena *a, struct endpoint *ret, const char **ret_reason,
                     struct err *err) MUST_CHECK;
 
 /* ---- check.c ---- */

@@ -122,13 +122,15 @@ static void ask(struct aggregate *g)
 
 void check_due(struct aggregate *g, int64_t now_ms)
 {
-    struct net_addr at;
+    struct arena a CLEANUP_ARENA;
+    struct endpoint at;
     const char *reason;
     struct err err = {0};
+    arena_init(&a, LIMIT_REQUEST_ARENA);
     if (g->probe || now_ms < g->next_ms ||
         (!buf_len(&aggregate_api(g)->proxy_cert_pem) && !aggregate_api(g)->envtest))
         return;
-    if (aggregate_place(g, &at, &reason, &err) < 0)
+    if (aggregate_place(g, &a, &at, &reason, &err) < 0)
         conclude(g, false, reason, err.text);
     else
         ask(g);

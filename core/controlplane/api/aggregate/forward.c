@@ -1,17 +1,21 @@
 /* A client's request, answered by another API server. */
 #include "controlplane/api/aggregate/aggregate.h"
+#include "controlplane/api/aggregate/path.h"
 #include "controlplane/api/audit/audit.h"
 #include "controlplane/api/metrics/usage.h"
 #include "controlplane/api/server.h"
 #include "controlplane/api/status.h"
+#include "lib/codec/percent.h"
 #include "lib/ipc/disable.h"
 #include "lib/ipc/front_link.h"
+#include "lib/net/dial.h"
 
 enum { UNSENT_BYTES = 512 * 1024 };
 
 struct forward {
     struct api_request *r;
     struct url_request *out;
+    struct dial *dial; /* of an upgrade, to an external name */
 };
 
 static void forward_free(struct api_request *r)
@@ -21,6 +25,7 @@ static void forward_free(struct api_request *r)
     if (!f)
         return;
     url_request_cancel(f->out);
+    dial_free(f->dial);
     mem_free(f);
 }
 
@@ -92,70 +97,146 @@ static void on_end(void *ctx, const struct url_result *result)
     request_leave(r);
 }
 
+/* NULL: answered. */
+static struct forward *forward_new(struct api_request *r)
+{
+    struct forward *f = r->arena.failed ? NULL : mem_zalloc(sizeof *f);
+    if (!f) {
+        fail_memory(r);
+        return NULL;
+    }
+    f->r = r;
+    r->state = f;
+    r->on_cancel = forward_free;
+    return f;
+}
+
 static void forward(struct api_request *r, struct aggregate *g)
 {
     const struct aggregate_headers headers = aggregate_headers_of_request(r);
-    struct forward *f = r->arena.failed ? NULL : mem_zalloc(sizeof *f);
+    const char *target = aggregate_path_target(&r->arena, &r->url);
+    struct forward *f = forward_new(r);
     struct err err = {0};
-    if (!f) {
-        fail_memory(r);
+    if (!f)
         return;
-    }
-    f->r = r;
     const struct url_request_options o = {.method = r->method,
-                                          .target = r->url.target.p,
+                                          .target = target,
                                           .body = r->body,
                                           .stall_ms = -1, /* any response may be a stream */
                                           .on_head = on_head,
                                           .on_body = on_body,
                                           .end = on_end,
                                           .ctx = f};
-    r->state = f;
-    r->on_cancel = forward_free;
     r->on_drained = on_drained;
     if (outbound_start(g, &r->user, headers, o, &f->out, &err) < 0)
         unavailable(r, err.text);
 }
 
-static void hand_over_upgrade(struct api_request *r, struct aggregate *g)
+/* /apis/GROUP/VERSION and all below it, and its schemas. */
+static bool path_of(const struct url *u, struct str *ret_group, struct str *ret_version)
+{
+    const struct str schemas = STR("/openapi/v3");
+    if (u->is_resource) {
+        *ret_group = u->group;
+        *ret_version = u->version;
+        return u->group.n != 0;
+    }
+    const size_t skipped = str_starts(u->path, schemas) ? schemas.n : 0;
+    return aggregate_path_group(str_make(u->path.p + skipped, u->path.n - skipped), ret_group, ret_version);
+}
+
+/* NULL also for a resource whose APIService came after the request: it was read by other rules. */
+static struct aggregate *server_of(struct api_request *r)
+{
+    struct str group, version;
+    if ((r->url.is_resource && !r->url.aggregated) || !path_of(&r->url, &group, &version))
+        return NULL;
+    return aggregate_serving(r->api, group, version);
+}
+
+/* ---- upgrades ---- */
+
+static void hand_over(struct api_request *r, struct aggregate *g, const struct net_addr *at)
 {
     const struct aggregate_headers headers = aggregate_headers_with_user(&r->arena, aggregate_headers_of_request(r), &r->user);
-    const char *name = arena_printf(&r->arena, STR_FMT "." STR_FMT ".svc", STR_ARG(g->service), STR_ARG(g->ns)), *reason;
+    const char *name = arena_printf(&r->arena, STR_FMT "." STR_FMT ".svc", STR_ARG(g->service), STR_ARG(g->ns));
+    const char *target = aggregate_path_target(&r->arena, &r->url);
     const struct front_aggregated aggregated = {.ca_pem = g->insecure ? STR("") : g->ca_pem,
                                                 .cert_pem = buf_str(&r->api->proxy_cert_pem),
                                                 .key_pem = buf_str(&r->api->proxy_key_pem),
                                                 .headers = headers.at,
                                                 .header_count = headers.count};
     char host[NET_ADDR_TEXT];
-    struct net_addr at;
-    struct err err = {0};
     if (r->arena.failed)
         fail_memory(r);
     else if (!g->insecure && !g->ca_pem.n) /* the transport has no default roots */
         unavailable(r, "a connection upgrade needs spec.caBundle in the APIService");
-    else if (aggregate_place(g, &at, &reason, &err) < 0)
-        unavailable(r, err.text);
     else
-        request_proxy(r, &(struct api_proxy_target){.host = net_addr_format(&at, false, host), .port = at.port,
-                                                    .server_name = name, .target = r->url.target.p,
+        request_proxy(r, &(struct api_proxy_target){.host = net_addr_format(at, false, host), .port = at->port,
+                                                    .server_name = name, .target = target,
                                                     .aggregated = &aggregated});
 }
 
-/* /apis/GROUP/VERSION and all below it, and its schemas. */
-static bool path_of(const struct url *u, struct str *ret_group, struct str *ret_version)
+static void on_dialed(void *ctx, int fd, const struct net_addr *peer)
 {
-    struct str rest = u->path;
-    if (u->is_resource) {
-        *ret_group = u->group;
-        *ret_version = u->version;
-        return u->group.n != 0;
-    }
-    if (str_starts(rest, STR("/openapi/v3/apis/")))
-        rest = str_make(rest.p + 11, rest.n - 11);
-    if (!str_starts(rest, STR("/apis/")))
+    struct api_request *r = ctx;
+    struct aggregate *g = server_of(r);
+    const struct net net = url_client_net(r->api->http);
+    net.ops->close(net.ctx, fd);
+    request_enter(r);
+    if (g)
+        hand_over(r, g, peer);
+    else
+        fail_no_route(r);
+    request_leave(r);
+}
+
+static void on_dial_failed(void *ctx, const struct err *err)
+{
+    struct api_request *r = ctx;
+    request_enter(r);
+    unavailable(r, err->text);
+    request_leave(r);
+}
+
+/* The transport looks up no names, so it gets the address of the name that accepts a connection. */
+static void dial_external(struct api_request *r, const struct endpoint *at)
+{
+    const struct dial_options o = {.loop = r->api->loop, .net = url_client_net(r->api->http),
+                                   .names = url_client_names(r->api->http), .host = at->external_name,
+                                   .port = at->addr.port, .timeout_ms = URL_CONNECT_MS,
+                                   .connected = on_dialed, .failed = on_dial_failed, .ctx = r};
+    struct forward *f = api_pool_take_stream(r, API_POOL_AGGREGATED) == 0 ? forward_new(r) : NULL;
+    const int rc = f ? dial_start(&o, &f->dial) : 0;
+    if (rc < 0)
+        unavailable(r, err_text(rc));
+}
+
+static void forward_upgrade(struct api_request *r, struct aggregate *g)
+{
+    const char *reason;
+    struct endpoint at;
+    struct err err = {0};
+    if (aggregate_place(g, &r->arena, &at, &reason, &err) < 0)
+        unavailable(r, err.text);
+    else if (at.external_name)
+        dial_external(r, &at);
+    else
+        hand_over(r, g, &at.addr);
+}
+
+/* ---- which requests ---- */
+
+bool aggregate_owns_target(struct api_request *r)
+{
+    struct str path, query, group = r->url.group, version = r->url.version;
+    if (r->url.is_resource)
+        return group.n && aggregate_serving(r->api, group, version);
+    if (list_empty(aggregates_all(r->api)))
         return false;
-    rest = str_make(rest.p + 6, rest.n - 6);
-    return str_split(&rest, '/', ret_group) && str_split(&rest, '/', ret_version);
+    url_split(r->url.target, &path, &query);
+    return percent_decode(&r->arena, path, false, &path) == 0 && aggregate_path_group(path, &group, &version) &&
+           aggregate_serving(r->api, group, version);
 }
 
 /* Of what is served here only metrics.k8s.io passes to another server, while that is available. None but
@@ -172,7 +253,7 @@ bool aggregate_requested(struct api_request *r)
     struct str group, version;
     if (!path_of(&r->url, &group, &version))
         return false;
-    const struct aggregate *g = aggregate_serving(r->api, group, version);
+    const struct aggregate *g = server_of(r);
     if (str_starts(r->url.path, STR("/openapi/v3/")))
         return g && g->openapi.has_v3;
     return str_is(group, METRICS_GROUP) && str_is(version, "v1beta1") ? !stays_here(r, g) : g != NULL;
@@ -180,14 +261,13 @@ bool aggregate_requested(struct api_request *r)
 
 void aggregate_forward(struct api_request *r)
 {
-    struct str group, version;
-    struct aggregate *g = path_of(&r->url, &group, &version) ? aggregate_serving(r->api, group, version) : NULL;
+    struct aggregate *g = server_of(r);
     if (!g)
         fail_no_route(r);
     else if (!g->available)
         fail_status(r, 503, "ServiceUnavailable", NULL, "service unavailable: see kubectl describe apiservice %s", g->name);
     else if (aggregate_upgrade_of(r).n)
-        hand_over_upgrade(r, g);
+        forward_upgrade(r, g);
     else if (api_pool_take_stream(r, API_POOL_AGGREGATED) == 0)
         forward(r, g);
 }

@@ -21,29 +21,25 @@ static int explain_no_endpoint(const struct aggregate *g, const struct json *por
                    STR_ARG(g->service), STR_ARG(g->ns), json_path_cstr(port, "name"));
 }
 
-int aggregate_place(struct aggregate *g, struct net_addr *ret, const char **ret_reason,
+int aggregate_place(struct aggregate *g, struct arena *a, struct endpoint *ret, const char **ret_reason,
                     struct err *err)
 {
     struct api *api = aggregate_api(g);
-    struct arena a CLEANUP_ARENA;
-    arena_init(&a, LIMIT_REQUEST_ARENA);
-    const struct json *service = object_load(api, &a, "", "services", g->ns, g->service, NULL);
+    const struct json *service = object_load(api, a, "", "services", g->ns, g->service, NULL);
     *ret_reason = "ServiceNotFound";
     if (!service)
         return err_set(err, E_UNAVAILABLE, "service/" STR_FMT " in \"" STR_FMT "\" is not present",
                        STR_ARG(g->service), STR_ARG(g->ns));
+    if (endpoint_external(service, g->port, ret))
+        return 0;
     const struct json *m = endpoint_service_port(service, g->port);
     *ret_reason = "ServicePortError";
     if (!m)
         return err_set(err, E_UNAVAILABLE,
                        "service/" STR_FMT " in \"" STR_FMT "\" is not listening on port %lld",
                        STR_ARG(g->service), STR_ARG(g->ns), (long long)g->port);
-    struct endpoint chosen;
-    int rc = endpoint_choose(api, &a, service, m, &chosen);
-    if (rc < 0)
-        return explain_no_endpoint(g, m, rc, ret_reason, err);
-    *ret = chosen.addr;
-    return 0;
+    const int rc = endpoint_choose(api, a, service, m, ret);
+    return rc < 0 ? explain_no_endpoint(g, m, rc, ret_reason, err) : 0;
 }
 
 /* Without a caBundle, the default roots apply. */
@@ -70,19 +66,20 @@ int outbound_start(struct aggregate *g, const struct user *user, struct aggregat
     struct url_client *http = aggregate_api(g)->http;
     struct arena a CLEANUP_ARENA;
     const char *reason;
+    struct endpoint at;
     arena_init(&a, LIMIT_REQUEST_ARENA);
     if (!http)
         return err_set(err, E_UNAVAILABLE, "this API server has no network");
-    int rc = aggregate_place(g, &request.address, &reason, err);
+    int rc = aggregate_place(g, &a, &at, &reason, err);
     if (rc < 0 || (rc = update_tls(g, err)) < 0)
         return rc;
     headers = aggregate_headers_with_user(&a, headers, user);
     request.headers = headers.at;
     request.header_count = headers.count;
     request.tls = g->tls;
-    request.host = arena_printf(&a, STR_FMT "." STR_FMT ".svc:%lld", STR_ARG(g->service),
-                                STR_ARG(g->ns), (long long)g->port);
-    request.url = str_of(arena_printf(&a, "https://%s/", request.host ? request.host : ""));
+    endpoint_direct(&a, &at, g->ns, g->service, g->port, "/", &request);
+    if (at.external_name)
+        request.host = NULL; /* as upstream: the external name, unlike for a webhook */
     return a.failed ? err_set(err, E_NOMEM, "out of memory")
                     : url_request_start(http, &request, ret_request, err);
 }

@@ -215,7 +215,7 @@ int auth_ask_of(struct api_request *r, struct auth_ask *ret)
     const struct url *u = &r->url;
     struct arena *a = &r->arena;
     /* Selectors count only where they narrow what the request does. */
-    bool reads_many = !u->name.n && (cstr_eq(u->verb, "list") || cstr_eq(u->verb, "watch"));
+    bool reads_many = !u->name.n && !u->verb_in_path && (cstr_eq(u->verb, "list") || cstr_eq(u->verb, "watch"));
     bool selects = reads_many || cstr_eq(u->verb, "deletecollection");
     struct str selector = selects ? url_param(u, "fieldSelector") : STR("");
     bool namespace = str_is(u->resource, "namespaces") && !u->group.n;

@@ -263,6 +263,11 @@ int url_client_new(const struct url_client_options *o, struct url_client **ret_c
     return rc;
 }
 
+struct net url_client_net(const struct url_client *c)
+{
+    return c->o.net;
+}
+
 struct resolve_source url_client_names(const struct url_client *c)
 {
     return c->o.names;

@@ -67,7 +67,8 @@ int url_client_new(const struct url_client_options *o, struct url_client **ret_c
                    struct err *err) MUST_CHECK;
 /* All requests must have ended or been canceled, and every url_tls freed. Accepts NULL. */
 void url_client_free(struct url_client *c);
-/* Its name lookup, for other protocols. */
+/* Its network and name lookup, for other protocols. */
+struct net url_client_net(const struct url_client *c);
 struct resolve_source url_client_names(const struct url_client *c);
 
 /* ---- a caller's own TLS settings ---- */
