@@ -55,6 +55,8 @@ static const struct exemption {
     {SERVER, "CREATE", "", "configmaps", TOKEN_USAGE_CONFIG_MAP},
     {SERVER, "CREATE", RBAC, "*", "system:cluster-trust-bundle-discovery"},
     {SERVER, "UPDATE", RBAC, "clusterroles", "system:monitoring"},
+    {SERVER, "UPDATE", RBAC, "clusterroles", "system:node"},
+    {SERVER, "UPDATE", RBAC, "clusterroles", "system:aggregate-to-*"},
     {SERVER, "CREATE", "", "configmaps", "kubeadm-config"},
     {SERVER, "CREATE", "", "configmaps", "kubelet-config"},
     {SERVER, "*", RBAC, "*", "keelson:*"},
@@ -66,6 +68,7 @@ static const struct exemption {
     {SERVER, "*", RBAC, "*", "system:kube-controller-manager"},
     {SERVER, "*", RBAC, "*", "system:kube-scheduler"},
     {SERVER, "*", RBAC, "*", "system:volume-scheduler"},
+    {SERVER, "*", RBAC, "*", "system::leader-locking-*"},
 };
 
 static const struct watched {

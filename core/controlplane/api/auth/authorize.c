@@ -84,9 +84,19 @@ static bool hides_secrets(struct api_request *r, const struct auth_ask *ask, str
     return true;
 }
 
+/* Upstream's roles let these two users write each Lease in kube-system, the maintenance lock included.
+ * The built-in scheduler and controllers follow the store's leader, and need none. */
+static bool is_needless_election(const struct api_request *r, const struct auth_ask *ask)
+{
+    return api_local_sent(r) && ask->user == &r->user && ask->is_resource && cstr_eq(ask->group, "coordination.k8s.io") &&
+           !cstr_eq(ask->verb, "list") && !cstr_eq(ask->verb, "watch") && !cstr_eq(ask->verb, "get") &&
+           (cstr_eq(r->user.name, "system:kube-scheduler") || cstr_eq(r->user.name, "system:kube-controller-manager"));
+}
+
 static bool role_allows(struct api_request *r, const struct auth_ask *ask, struct buf *reason)
 {
-    return r->api->rbac && rbac_allows(r->api->rbac, ask, reason) && !hides_secrets(r, ask, reason);
+    return r->api->rbac && !is_needless_election(r, ask) && rbac_allows(r->api->rbac, ask, reason) &&
+           !hides_secrets(r, ask, reason);
 }
 
 static enum auth_decision consult(const struct authorizer *z, struct api_request *r, const struct auth_ask *ask,

@@ -34,7 +34,7 @@ static const char edit_rules[] =
     "networkpolicies replicasets replicasets/scale replicationcontrollers/scale\n" WRITE
     "|policy|poddisruptionbudgets\n" WRITE "|networking.k8s.io|ingresses networkpolicies\n" ALL
     "|coordination.k8s.io|leases\n" WRITE
-    "|resource.k8s.io|resourceclaims resourceclaimtemplates\n";
+    "|resource.k8s.io|resourceclaims resourceclaimtemplates\n" WRITE "|events.k8s.io|events\n";
 
 static const char view_rules[] =
     READ "|core|configmaps endpoints persistentvolumeclaims persistentvolumeclaims/status pods "
@@ -53,7 +53,8 @@ static const char view_rules[] =
          "replicasets/scale replicasets/status replicationcontrollers/scale\n" READ
          "|policy|poddisruptionbudgets poddisruptionbudgets/status\n" READ
          "|networking.k8s.io|ingresses ingresses/status networkpolicies\n" READ
-         "|resource.k8s.io|resourceclaims resourceclaims/status resourceclaimtemplates\n";
+         "|resource.k8s.io|resourceclaims resourceclaims/status resourceclaimtemplates\n" READ
+         "|events.k8s.io|events\n";
 
 static const char node_rules[] =
     "create|authentication.k8s.io|tokenreviews\n"
@@ -74,11 +75,14 @@ static const char node_rules[] =
     "get patch update|core|persistentvolumeclaims/status\n" READ "|storage.k8s.io|csidrivers\n"
     "create delete get patch update|storage.k8s.io|csinodes\n" READ "|node.k8s.io|runtimeclasses\n"
     "get|resource.k8s.io|resourceclaims\n"
-    "create delete deletecollection get list patch update watch|resource.k8s.io|resourceslices\n";
+    "deletecollection|resource.k8s.io|resourceslices\n"
+    "get|core|serviceaccounts\n" READ "|certificates.k8s.io|clustertrustbundles\n"
+    "create get list watch|certificates.k8s.io|podcertificaterequests\n";
 
 static const char scheduler_rules[] =
-    EVENTS "create list watch|coordination.k8s.io|leases\n"
-           "get update|coordination.k8s.io|leases|kube-scheduler\n" READ "|core|nodes\n"
+    EVENTS "create|coordination.k8s.io|leases\n"
+           "get list update watch|coordination.k8s.io|leases|kube-scheduler\n"
+           ALL "|coordination.k8s.io|leasecandidates\n" READ "|core|nodes\n"
            "delete get list watch|core|pods\n"
            "create|core|bindings pods/binding\n"
            "patch update|core|pods/status\n" READ "|core|replicationcontrollers services\n" READ
@@ -89,7 +93,10 @@ static const char scheduler_rules[] =
            "|storage.k8s.io|volumeattachments\n" READ "|resource.k8s.io|deviceclasses\n"
            "create delete get list patch update watch|resource.k8s.io|resourceclaims\n"
            "patch update|resource.k8s.io|resourceclaims/binding resourceclaims/status\n" READ
-           "|resource.k8s.io|resourceslices\n";
+           "|resource.k8s.io|devicetaintrules resourceclaims/status resourceslices\n"
+           "update|core|pods/finalizers\n";
+
+static const char leader_rules[] = "create get list update watch|coordination.k8s.io|leasecandidates leases\n";
 
 static const char manager_rules[] =
     EVENTS "create|coordination.k8s.io|leases\n"
@@ -206,10 +213,8 @@ const struct default_role default_roles_plain[] = {
      "create get list watch|core|configmaps\n", NULL, NULL},
     {"kube-system", "system:controller:token-cleaner", "delete get list watch|core|secrets\n" EVENTS,
      NULL, NULL},
-    {"kube-system", "system::leader-locking-kube-controller-manager",
-     "watch|core|configmaps\nget update|core|configmaps|kube-controller-manager\n", NULL, NULL},
-    {"kube-system", "system::leader-locking-kube-scheduler",
-     "watch|core|configmaps\nget update|core|configmaps|kube-scheduler\n", NULL, NULL},
+    {"kube-system", "system::leader-locking-kube-controller-manager", leader_rules, NULL, NULL},
+    {"kube-system", "system::leader-locking-kube-scheduler", leader_rules, NULL, NULL},
     {"kube-public", "system:controller:bootstrap-signer",
      READ "|core|configmaps\nupdate|core|configmaps|cluster-info\n" EVENTS, NULL, NULL},
     /* Ours: who joins reads where the cluster is and what its CA is; before that it shows nobody its
@@ -281,7 +286,8 @@ const struct default_binding default_bindings[] = {
      "User:system:kube-controller-manager User:system:kube-scheduler"},
     {"kube-system", "system::leader-locking-kube-controller-manager", "Role",
      "system::leader-locking-kube-controller-manager",
-     "User:system:kube-controller-manager ServiceAccount:kube-controller-manager"},
+     "User:system:kube-controller-manager ServiceAccount:kube-controller-manager "
+     "ServiceAccount:leader-election-controller"},
     {"kube-system", "system::leader-locking-kube-scheduler", "Role",
      "system::leader-locking-kube-scheduler",
      "User:system:kube-scheduler ServiceAccount:kube-scheduler"},

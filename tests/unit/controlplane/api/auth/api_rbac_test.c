@@ -248,6 +248,38 @@ static void the_default_roles_are_there_and_mended(void **state)
     assert_true(json_count(json_get(a->json, "rules")) > 2);
 }
 
+#define LEASES "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"
+
+static void keep_status(void *ctx, const struct client_reply *reply)
+{
+    *(int *)ctx = reply->status;
+}
+
+static void only_schedulers_and_controllers_of_your_own_write_leases(void **state)
+{
+    static const char *const users[] = {"system:kube-scheduler", "system:kube-controller-manager"};
+    static const char *const no_groups[] = {NULL};
+    struct fixture *f = *state;
+    for (size_t i = 0; i < sizeof users / sizeof users[0]; i++) {
+        struct client built_in;
+        int status = 0;
+        expect(as(f, users[i], "POST", LEASES, META("mine") "\"spec\":{}}"), 201);
+        const struct answer *a = as(f, users[i], "GET", LEASES "/mine", NULL);
+        expect(a, 200);
+        assert_int_equal(api_local_client(f->api, users[i], no_groups, &built_in), 0);
+        assert_int_equal(client_send_json(&built_in, "PUT", LEASES "/mine", "application/json", a->json,
+                                          keep_status, &status), 0);
+        fixture_turn(f, 50);
+        built_in.ops->close(built_in.self);
+        assert_int_equal(status, 403);
+        const char *stored = arena_str(&f->arena, buf_str(&a->body)).p;
+        expect(as(f, users[i], "PUT", LEASES "/mine", stored), 200);
+        expect(ask(f, "DELETE", LEASES "/mine", NULL), 200);
+    }
+    expect(as(f, users[0], "GET", "/apis/resource.k8s.io/v1/devicetaintrules", NULL), 200);
+    expect(as(f, users[0], "GET", "/apis/coordination.k8s.io/v1/leases", NULL), 403);
+}
+
 /* ---- nodes ---- */
 
 #define POD(name, node, more)                                                                      \
@@ -274,6 +306,9 @@ static void a_node_reads_what_its_pods_name(void **state)
                    "\"secrets\" in API group \"\" in the namespace \"default\": no relationship "
                    "found between node 'n1' and this object");
     expect(as_node(f, "system:node:n1", "GET", SECRETS, NULL), 403);
+    /* The role system:node has these for all objects. */
+    expect(as_node(f, "system:node:n1", "GET", "/api/v1/namespaces/default/serviceaccounts/other", NULL), 403);
+    expect(as_node(f, "system:node:n1", "GET", "/apis/certificates.k8s.io/v1/podcertificaterequests", NULL), 403);
     expect(as_node(f, "system:node:n1", "GET", PODS "?fieldSelector=spec.nodeName%3Dn1", NULL), 200);
     expect(as_node(f, "system:node:n1", "GET",
                    PODS "?fieldSelector=status.phase!%3D%5C%2Cspec.nodeName%5C%3Dn1", NULL),
@@ -407,6 +442,7 @@ int main(void)
         T(nobody_grants_what_they_do_not_have),
         T(roles_and_bindings_are_validated),
         T(the_default_roles_are_there_and_mended),
+        T(only_schedulers_and_controllers_of_your_own_write_leases),
         T(a_node_reads_what_its_pods_name),
         T(a_node_writes_only_what_is_its_own),
         T(a_node_cannot_have_itself_deleted),
