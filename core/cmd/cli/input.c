@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "lib/base/buf.h"
+#include "lib/codec/credential_text.h"
 #include "lib/port/file.h"
 
 enum { PASSPHRASE_FILE_MAX_BYTES = 4096 };
@@ -63,8 +64,8 @@ int input_read_passphrase(struct arena *a, const char *path, struct str *ret_tex
     const int rc = input_read(a, path, PASSPHRASE_FILE_MAX_BYTES, &text, err);
     if (rc < 0)
         return rc;
-    if (str_starts(text, STR("\xff\xfe")) || str_starts(text, STR("\xfe\xff")))
-        return err_set(err, E_INVALID, "%s is encoded in UTF-16: save it as UTF-8", path);
+    if (credential_is_utf16(text))
+        return err_set(err, E_INVALID, "%s " CREDENTIAL_UTF16, path);
     *ret_text = text;
     return 0;
 }

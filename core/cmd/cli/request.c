@@ -5,6 +5,7 @@
 
 #include "cmd/cli/input.h"
 #include "cmd/cli/session.h"
+#include "lib/codec/credential_text.h"
 #include "lib/net/revocation_list.h"
 
 enum {
@@ -44,11 +45,15 @@ static int add_authorization(struct exchange *x, struct err *err)
         c->token_file[0] ? input_read(a, c->token_file, TOKEN_MAX_BYTES, &token, err) : 0;
     if (rc < 0)
         return err_wrap(err, -E_UNAUTHORIZED, "tokenFile");
-    token = token.n ? str_trim(token) : token;
+    if (credential_is_utf16(token))
+        return err_set(err, E_UNAUTHORIZED, "tokenFile: %s " CREDENTIAL_UTF16, c->token_file);
+    token = str_trim(credential_unmarked(token));
     if (token.n) {
         add_header(x, "authorization", arena_printf(a, "Bearer " STR_FMT, STR_ARG(token)));
     } else if (c->username[0]) {
-        const struct str pair = str_of(arena_printf(a, "%s:%s", c->username, c->password));
+        const struct str pair =
+            str_of(arena_printf(a, "%s:%s", credential_unmarked(str_of(c->username)).p,
+                                credential_unmarked(str_of(c->password)).p));
         char *encoded = arena_alloc(a, base64_encoded_size(pair.n));
         if (encoded && base64_encode(encoded, pair.p, pair.n))
             add_header(x, "authorization", arena_printf(a, "Basic %s", encoded));

@@ -1,16 +1,23 @@
 /* See authorization_header.h. */
 #include "controlplane/api/authorization_header.h"
 
+#include "lib/codec/credential_text.h"
 #include "lib/port/crypto.h"
+
+static const char *credential(const struct json *settings, const char *key)
+{
+    return credential_unmarked(str_of(json_path_cstr(settings, key))).p;
+}
 
 const char *authorization_header_of(struct arena *a, const struct json *settings)
 {
-    if (json_path_str(settings, "token").n)
-        return arena_printf(a, "Bearer %s", json_path_cstr(settings, "token"));
-    if (!json_path_str(settings, "username").n)
+    const char *token = credential(settings, "token"), *user = credential(settings, "username");
+    if (token[0])
+        return arena_printf(a, "Bearer %s", token);
+    if (!user[0])
         return NULL;
-    const struct str pair = str_of(arena_printf(a, "%s:%s", json_path_cstr(settings, "username"),
-                                                json_path_cstr(settings, "password")));
+    const struct str pair =
+        str_of(arena_printf(a, "%s:%s", user, credential(settings, "password")));
     char *encoded = arena_alloc(a, base64_encoded_size(pair.n));
     if (!encoded)
         return NULL;

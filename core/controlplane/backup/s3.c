@@ -4,6 +4,8 @@
 #include <ctype.h>
 
 #include "controlplane/backup/s3_xml.h"
+#include "kube/machine_api/secret_credential.h"
+#include "lib/base/limits.h"
 #include "lib/base/mem.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/time.h"
@@ -38,15 +40,17 @@ static int take_credential(struct s3_bucket *b, const struct json *secret, enum 
     static const char *const keys[CREDENTIALS] = {[KEY_ID] = "AWS_ACCESS_KEY_ID",
                                                   [SECRET_KEY] = "AWS_SECRET_ACCESS_KEY",
                                                   [SESSION_TOKEN] = "AWS_SESSION_TOKEN"};
-    const struct str encoded = json_str(json_get(json_get(secret, "data"), keys[which]));
-    char text[CREDENTIAL_BYTES];
-    size_t n = 0;
-    bool valid = encoded.n < sizeof text && base64_decode(text, &n, encoded) == 0;
-    const struct str value = str_trim(str_make(text, valid ? n : 0));
+    CLEANUP_ARENA struct arena a = {0};
+    struct str value;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const int rc = secret_credential_read(&a, secret, keys[which], &value, err);
+    if (rc < 0)
+        return rc;
+    bool valid = value.n <= CREDENTIAL_BYTES / 4 * 3;
     for (size_t i = 0; i < value.n; i++)
         valid = valid && isgraph((unsigned char)value.p[i]);
     b->credentials[which] = arena_strndup(&b->arena, value.p, value.n);
-    mem_wipe(text, sizeof text);
+    mem_wipe((char *)value.p, value.n);
     if (valid && (value.n || which == SESSION_TOKEN))
         return 0;
     return err_set(err, E_INVALID, "the key %s of the Secret kube-system/%s %s", keys[which],

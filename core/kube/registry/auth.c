@@ -3,6 +3,7 @@
  * specification, and its OAuth2 form for identity tokens).
  */
 #include "lib/base/str_buffer.h"
+#include "lib/codec/credential_text.h"
 #include "lib/codec/json.h"
 #include "kube/registry/registry.h"
 #include "lib/net/url.h"
@@ -57,7 +58,7 @@ static int put_basic(const struct pull_login *login, struct buf *out, struct err
 {
     struct buf plain CLEANUP_BUF;
     buf_init(&plain, 8192);
-    buf_printf(&plain, "%s:%s", login->username, login->password);
+    buf_printf(&plain, "%s:%s", credential_unmarked(str_of(login->username)).p, credential_unmarked(str_of(login->password)).p);
     size_t n = base64_encoded_size(buf_len(&plain));
     buf_puts(out, "Basic ");
     char *p = plain.failed ? NULL : buf_reserve(out, n);
@@ -81,7 +82,7 @@ static int token_request(const struct pull_login *login, const struct challenge 
     url_encode(out, str_of(c->scope));
     if (oauth) {
         buf_puts(out, "&client_id=keelson&grant_type=refresh_token&refresh_token=");
-        url_encode(out, str_of(login->identity_token));
+        url_encode(out, credential_unmarked(str_of(login->identity_token)));
     } else {
         if (!str_append(url->target, sizeof url->target, "%c%s", strchr(url->target, '?') ? '&' : '?',
                         buf_cstr(&query)))

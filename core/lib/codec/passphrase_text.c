@@ -3,10 +3,11 @@
 
 #include <string.h>
 
+#include "lib/codec/credential_text.h"
+
 struct str passphrase_trim(struct str text)
 {
-    const struct str mark = STR("\xef\xbb\xbf");
-    return str_trim(str_starts(text, mark) ? str_make(text.p + mark.n, text.n - mark.n) : text);
+    return str_trim(credential_unmarked(text));
 }
 
 static void add(struct passphrase_forms *forms, struct str form)

@@ -1,6 +1,7 @@
 /* Validates the join settings, from keelson.yaml or from flags. See config.h. */
 #include "machine/config/config.h"
 
+#include "lib/codec/credential_text.h"
 #include "machine/config/config_check.h"
 
 enum { TOKEN_ID = 6, TOKEN_SECRET = 16, HASH_DIGITS = 64 };
@@ -61,7 +62,7 @@ bool config_join_set(struct start_join *join, char token[JOIN_TOKEN], enum confi
     case CONFIG_JOIN_ENDPOINTS:
         return set_endpoints(join, text);
     case CONFIG_JOIN_TOKEN:
-        return set_token(token, text);
+        return set_token(token, str_trim(credential_unmarked(text)));
     case CONFIG_JOIN_CA_HASH:
         return set_ca_hash(join, text);
     case CONFIG_JOIN_ROLE:

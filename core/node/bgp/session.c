@@ -6,6 +6,7 @@
 #include "lib/base/backoff.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
+#include "lib/codec/credential_text.h"
 #include "lib/net/conn.h"
 #include "lib/net/octets.h"
 
@@ -327,8 +328,8 @@ struct net_addr bgp_session_router(const struct bgp_session *s, struct socket_gu
     struct net_addr at = {0};
     if (net_addr_parse(json_path_str(s->peer, "address"), false, &at) == 0)
         at.port = (uint16_t)json_path_i64(s->peer, "port", BGP_PORT);
-    *ret_guard =
-        (struct socket_guard){json_path_str(s->peer, "password"), TTL_MOST, TTL_MOST + 1 - hops};
+    *ret_guard = (struct socket_guard){credential_unmarked(json_path_str(s->peer, "password")),
+                                       TTL_MOST, TTL_MOST + 1 - hops};
     return at;
 }
 

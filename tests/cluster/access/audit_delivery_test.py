@@ -73,7 +73,7 @@ def start(c: Control, ca: str) -> None:
     config = Path(c.data, "keelson.yaml")
     config.write_text(json.dumps({"api": {
         "audit_log_file_size": "1Mi", "audit_policy": {"omitStages": ["RequestReceived"], "rules": [rule]},
-        "audit_webhook": {"url": f"https://127.0.0.1:{receiver.port}/in", "token": TOKEN, **pem}}}))
+        "audit_webhook": {"url": f"https://127.0.0.1:{receiver.port}/in", "token": "\ufeff" + TOKEN, **pem}}}))
     c.stop()
     c.options = ("--config", str(config))
     c.start()

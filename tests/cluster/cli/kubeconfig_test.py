@@ -120,9 +120,9 @@ def the_server_is_verified(api: MockAPI) -> None:
 
 
 def tokens_and_impersonation_are_sent(api: MockAPI) -> None:
-    (api.dir / "token").write_text("from-file\r\n")
+    (api.dir / "token").write_text("from-file\r\n", "utf-8-sig")
     assert with_user(api, {"token": "old", "tokenFile": "../token"}).headers["authorization"] == "Bearer from-file"
-    assert with_user(api, {"username": "a", "password": "b"}).headers["authorization"] == "Basic YTpi"
+    assert with_user(api, {"username": "\ufeffa", "password": "\ufeffb"}).headers["authorization"] == "Basic YTpi"
     assert with_user(api, {"auth-provider": {"name": "oidc", "config": {"id-token": "id"}}}).headers["authorization"] == "Bearer id"
     headers = with_user(api, {"token": "t", "as": "eve", "as-groups": ["a", "b"], "as-user-extra": {"x/y": ["z"]}}).headers
     assert (headers["impersonate-user"], headers.get_all("impersonate-group"), headers["impersonate-extra-x%2Fy"]) == ("eve", ["a", "b"], "z")

@@ -3,6 +3,7 @@
 scenarios `notify` cover the timing."""
 
 import contextlib
+import base64
 import json
 import pathlib
 import ssl
@@ -90,8 +91,8 @@ def a_private_ca_and_credentials_are_used_and_never_shown(c: Control) -> None:
         ({"url": "https://user:hidden@127.0.0.1/"}, ca, 200, "must be an http or https URL"),
         ({"url": url, "token": "hidden\r\nX: y"}, ca, 200, "a token without spaces"),
         ({"url": url, "token": "hidden"}, "", 200, "certificate"),
-        ({"url": url, "token": "hidden"}, ca, 302, "HTTP 302"),
-        ({"url": url, "username": "ann", "password": "hidden"}, ca, 202, "HTTP 202")]
+        ({"url": "\ufeff" + url, "token": "\ufeffhidden\r\n"}, ca, 302, "HTTP 302"),
+        ({"url": url, "username": "\ufeffann", "password": "\ufeffhidden\r\n"}, ca, 202, "HTTP 202")]
     for n, (secret, trusted, server.status, message) in enumerate(cases):
         add_notifier(c.api, f"tls{n}", "Ntfy", secret, ca=trusted)
         result = send_test(c.api, f"tls{n}")
@@ -102,6 +103,14 @@ def a_private_ca_and_credentials_are_used_and_never_shown(c: Control) -> None:
     same([(r.path, r.headers["authorization"], r.headers["x-title"]) for r in server.requests],
          [("/hidden?hidden", credentials, "keelson: test") for credentials in ("Bearer hidden", "Basic YW5uOmhpZGRlbg==")])
     expect("Notifier" not in (report := c.api.text("/health-report")), report)
+
+
+def a_credential_in_utf16_is_refused_by_name(c: Control) -> None:
+    add_notifier(c.api, "wide", "Ntfy", {"url": receiver.url, "username": "ann"})
+    c.api.patch("secret", "wide", {"data": {"password": base64.b64encode("hidden".encode("utf-16")).decode()}}, "kube-system")
+    message = send_test(c.api, "wide")["message"]
+    expect("the key password of the Secret kube-system/wide is encoded in UTF-16" in message, message)
+    c.api.delete("notifiers", "wide")
 
 
 def a_problem_arrives(c: Control) -> None:
@@ -115,7 +124,7 @@ def a_problem_arrives(c: Control) -> None:
 
 
 STEPS = [the_guide_reaches_alertmanager, the_metric_counts_the_problems, invalid_notifiers_are_rejected,
-         a_private_ca_and_credentials_are_used_and_never_shown, a_problem_arrives]
+         a_private_ca_and_credentials_are_used_and_never_shown, a_credential_in_utf16_is_refused_by_name, a_problem_arrives]
 
 if __name__ == "__main__":
     with servers:

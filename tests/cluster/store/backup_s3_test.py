@@ -41,7 +41,7 @@ def mock(**more: Any) -> Object:
 
 
 def put_secret(h: hosts.Hosts, name: str, **data: str) -> None:
-    apply(h, {**thing("Secret", name, stringData={"AWS_ACCESS_KEY_ID": s3.KEY_ID, "AWS_SECRET_ACCESS_KEY": s3.SECRET_KEY + "\n", **data}),
+    apply(h, {**thing("Secret", name, stringData={"AWS_ACCESS_KEY_ID": s3.KEY_ID, "AWS_SECRET_ACCESS_KEY": f"\ufeff{s3.SECRET_KEY}\r\n", **data}),
               "metadata": {"name": name, "namespace": "kube-system"}})
 
 

@@ -1,5 +1,6 @@
 /* ConfigMaps and Secrets: keys, sizes, types, immutability. */
 #include "controlplane/api/kinds/kinds.h"
+#include "lib/codec/credential_text.h"
 #include "lib/codec/json_index.h"
 #include "lib/codec/names.h"
 
@@ -94,9 +95,11 @@ static void need_json(struct write *w, const char *key)
     bool good = n && json_parse(w->a, str_make(bytes, n), NULL, &parsed, &why) == 0;
     if (good && json_is(parsed, JSON_OBJECT))
         return;
+    const bool marked = credential_unmarked(str_make(bytes, n)).n < n || credential_is_utf16(str_make(bytes, n));
     field_invalid_str(&w->errors, FIELD_KEY(FIELD(NULL, "data"), str_of(key)),
                       STR("<secret contents redacted>"),
-                      !n     ? "unexpected end of JSON input"
+                      marked ? "invalid character in JSON: save the file as UTF-8 without a byte order mark"
+                      : !n   ? "unexpected end of JSON input"
                       : good ? "json: cannot unmarshal value into Go value of type "
                                "map[string]interface {}"
                              : "invalid character in JSON");

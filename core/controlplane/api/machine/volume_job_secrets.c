@@ -1,26 +1,52 @@
 /* Which repositories a job may open, and what it selects in them. See volume_job_int.h. */
 #include "controlplane/api/machine/volume_job_int.h"
+#include "kube/machine_api/secret_credential.h"
 #include "kube/volume/volume_backup.h"
 
 #define SECRETS_KEY "/core/secrets/kube-system/" VOLUME_REPOSITORY_SECRET_PREFIX
 
-/* Copies the key of a Secret in kube-system. */
-static int put_secret(struct volume_job_lookup *l, struct json *to, const char *name,
-                      const char *key, bool required)
+static int load_secret(struct volume_job_lookup *l, const char *name, const struct json **ret)
 {
-    const struct json *secret = volume_job_load(l, "", "secrets", STR("kube-system"), str_of(name));
+    *ret = volume_job_load(l, "", "secrets", STR("kube-system"), str_of(name));
+    return *ret ? 0
+                : err_set(&l->err, E_NOT_FOUND, "the Secret kube-system/%s does not exist", name);
+}
+
+static int lacks_key(struct volume_job_lookup *l, const char *name, const char *key)
+{
+    return err_set(&l->err, E_NOT_FOUND, "the Secret kube-system/%s lacks the key %s", name, key);
+}
+
+/* Copies the key of a repository's Secret. A byte order mark stays: the repository may have been
+ * created with it. */
+static int put_secret(struct volume_job_lookup *l, struct json *to, const char *name,
+                      const char *key)
+{
+    const struct json *secret;
+    const int rc = load_secret(l, name, &secret);
+    if (rc < 0)
+        return rc;
     const struct str encoded = json_str(json_get(json_get(secret, "data"), key));
     char *text = arena_zalloc(l->a, encoded.n + 4);
     size_t n;
-    if (!secret)
-        return err_set(&l->err, E_NOT_FOUND, "the Secret kube-system/%s does not exist", name);
-    if (text && encoded.n && base64_decode(text, &n, encoded) == 0) {
-        json_set_str(l->a, to, key, str_trim(str_make(text, n)));
-        return 0;
-    }
-    return required ? err_set(&l->err, E_NOT_FOUND, "the Secret kube-system/%s lacks the key %s",
-                              name, key)
-                    : 0;
+    if (!text || !encoded.n || base64_decode(text, &n, encoded) < 0)
+        return lacks_key(l, name, key);
+    json_set_str(l->a, to, key, str_trim(str_make(text, n)));
+    return 0;
+}
+
+static int put_credential(struct volume_job_lookup *l, struct json *to, const char *name,
+                          const char *key, bool required)
+{
+    const struct json *secret;
+    struct str value;
+    int rc = load_secret(l, name, &secret);
+    if (rc < 0 || (rc = secret_credential_read(l->a, secret, key, &value, &l->err)) < 0)
+        return rc;
+    if (!value.n)
+        return required ? lacks_key(l, name, key) : 0;
+    json_set_str(l->a, to, key, value);
+    return 0;
 }
 
 static const char *secret_name(struct volume_job_lookup *l, struct str node)
@@ -31,8 +57,8 @@ static const char *secret_name(struct volume_job_lookup *l, struct str node)
 
 static int put_password(struct volume_job_lookup *l, struct json *to, struct str node)
 {
-    const int rc = put_secret(l, to, secret_name(l, node), "password", true);
-    return rc < 0 ? rc : put_secret(l, to, secret_name(l, node), "directory", true);
+    const int rc = put_secret(l, to, secret_name(l, node), "password");
+    return rc < 0 ? rc : put_secret(l, to, secret_name(l, node), "directory");
 }
 
 int volume_job_load_backup(struct volume_job_lookup *l, struct str name,
@@ -64,9 +90,9 @@ int volume_job_put_target(struct volume_job_lookup *l, const struct json *backup
         keep = json_path_i64(spec, "s3.keep", keep);
         credentials = credentials[0] ? credentials : json_path_cstr(spec, "s3.secretName");
         json_set(l->a, l->job, "s3", json_clone(l->a, json_get(spec, "s3")));
-        if ((rc = put_secret(l, secrets, credentials, "AWS_ACCESS_KEY_ID", true)) == 0 &&
-            (rc = put_secret(l, secrets, credentials, "AWS_SECRET_ACCESS_KEY", true)) == 0)
-            rc = put_secret(l, secrets, credentials, "AWS_SESSION_TOKEN", false);
+        if ((rc = put_credential(l, secrets, credentials, "AWS_ACCESS_KEY_ID", true)) == 0 &&
+            (rc = put_credential(l, secrets, credentials, "AWS_SECRET_ACCESS_KEY", true)) == 0)
+            rc = put_credential(l, secrets, credentials, "AWS_SESSION_TOKEN", false);
     }
     json_set_i64(l->a, l->job, "keep", keep);
     return rc;

@@ -1,15 +1,7 @@
 /* See receiver.h. */
 #include "controlplane/api/notify/receiver.h"
 
-static struct str value_of(struct arena *a, const struct json *secret, const char *key)
-{
-    const struct str encoded = json_str(json_get(json_get(secret, "data"), key));
-    char *bytes = arena_alloc(a, encoded.n + 3);
-    size_t n = 0;
-    if (!bytes || base64_decode(bytes, &n, encoded) < 0)
-        return STR("");
-    return str_trim(str_make(bytes, n)); /* files end with a newline */
-}
+#include "kube/machine_api/secret_credential.h"
 
 static bool is_token(struct str s)
 {
@@ -33,10 +25,14 @@ int receiver_read(struct arena *a, const struct json *spec, const struct json *s
                   struct receiver *ret_receiver, struct err *err)
 {
     const char *name = json_path_cstr(spec, "secretName");
-    const struct str token = value_of(a, secret, "token"), user = value_of(a, secret, "username");
-    const struct str password = value_of(a, secret, "password");
-    struct receiver r = {.url = value_of(a, secret, "url"), .ca_pem = json_path_str(spec, "ca")};
+    struct receiver r = {.ca_pem = json_path_str(spec, "ca")};
+    struct str token, user, password;
     struct http_url url;
+    int rc = secret_credential_read(a, secret, "url", &r.url, err);
+    if (rc < 0 || (rc = secret_credential_read(a, secret, "token", &token, err)) < 0 ||
+        (rc = secret_credential_read(a, secret, "username", &user, err)) < 0 ||
+        (rc = secret_credential_read(a, secret, "password", &password, err)) < 0)
+        return rc;
     if (token.n)
         r.authorization = arena_join(a, (struct str[]){STR("Bearer "), token}, 2);
     else if (user.n || password.n)

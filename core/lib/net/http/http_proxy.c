@@ -2,6 +2,7 @@
 #include "lib/net/http/http_proxy.h"
 
 #include "lib/base/str_buffer.h"
+#include "lib/codec/credential_text.h"
 #include "lib/codec/percent.h"
 #include "lib/port/net_prefix.h"
 
@@ -18,18 +19,27 @@ static ptrdiff_t find_last(struct str s, char c)
     return at;
 }
 
-/* A '%' that begins no escape stands for itself. */
+/* A '%' that begins no escape stands for itself. Returns the length. */
+static size_t put_credential(char *out, struct str text)
+{
+    size_t n = 0;
+    text = credential_unmarked(text);
+    for (size_t i = 0; i < text.n; i++) {
+        int byte = percent_byte(text, i);
+        out[n++] = byte < 0 ? text.p[i] : (char)byte;
+        i += byte < 0 ? 0 : 2;
+    }
+    return n;
+}
+
 static void put_authorization(struct str userinfo, struct http_proxy *p)
 {
     char plain[HTTP_PROXY_USERINFO_BYTES + 1];
-    size_t n = 0;
-    for (size_t i = 0; i < userinfo.n; i++) {
-        int byte = percent_byte(userinfo, i);
-        plain[n++] = byte < 0 ? userinfo.p[i] : (char)byte;
-        i += byte < 0 ? 0 : 2;
-    }
-    if (str_find_byte(userinfo, ':') < 0)
-        plain[n++] = ':';
+    struct str password = userinfo, user = STR("");
+    str_split(&password, ':', &user);
+    size_t n = put_credential(plain, user);
+    plain[n++] = ':';
+    n += put_credential(plain + n, password);
     memcpy(p->authorization, "Basic ", strlen("Basic "));
     base64_encode(p->authorization + strlen("Basic "), plain, n);
     mem_wipe(plain, sizeof plain);
@@ -37,7 +47,7 @@ static void put_authorization(struct str userinfo, struct http_proxy *p)
 
 int http_proxy_parse(struct str text, struct http_proxy *ret_proxy, struct err *err)
 {
-    struct str rest = str_trim(text), scheme = STR("http"), userinfo = STR("");
+    struct str rest = str_trim(credential_unmarked(text)), scheme = STR("http"), userinfo = STR("");
     char plain_url[HTTP_URL_BYTES];
     struct http_url url;
     ptrdiff_t at = str_find(rest, STR("://"));

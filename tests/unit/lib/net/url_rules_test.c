@@ -24,6 +24,8 @@ static void proxy_urls_are_read(void **state)
     assert_string_equal(p.authorization, "Basic bWU6cDphQHMvcw=="); /* me:p:a@s/s */
     assert_int_equal(http_proxy_parse(STR("me@p"), &p, NULL), 0);
     assert_string_equal(p.authorization, "Basic bWU6");
+    assert_int_equal(http_proxy_parse(STR("\uFEFFhttp://\uFEFFme:\uFEFFsecret@p"), &p, NULL), 0);
+    assert_string_equal(p.authorization, "Basic bWU6c2VjcmV0");
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
         assert_int_equal(http_proxy_parse(str_of(bad[i]), &p, &err), -E_SYNTAX);
         assert_null(strstr(err.text, "secret"));

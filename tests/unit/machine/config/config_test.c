@@ -480,6 +480,8 @@ static void a_worker_joins_by_default(void **state)
     assert_string_equal(got.join_token, ""); /* it goes as a file in memory */
     assert_int_equal(config_parse("f", STR("join: {endpoints: ['a:1'], role: control-plane}"), &c, &err), 0);
     assert_int_equal(c.join.role, JOIN_CONTROL_PLANE);
+    assert_int_equal(config_parse("f", STR("join: {token: \uFEFF" TOKEN "}"), &c, &err), 0);
+    assert_string_equal(c.join_token, TOKEN);
     assert_int_equal(config_parse("f", STR("join: {token: " TOKEN "}"), &c, &err), 0);
     assert_int_equal(c.join.role, JOIN_WORKER); /* of a cluster on the LAN */
     assert_string_equal(c.join.endpoints, "");

@@ -77,7 +77,9 @@ static void wire_close(void *ctx, int fd)
 int sockets_connect_guarded(const struct net_addr *to, const struct socket_guard *guard,
                             int *ret_fd, struct err *err)
 {
-    (void)to, (void)guard;
+    (void)to;
+    if (guard)
+        r.md5_key = guard->md5_key;
     if (r.wire_count == ROUTER_WIRES)
         return err_set(err, E_LIMIT, "no more wires");
     struct wire *w = &r.wires[r.wire_count];
@@ -117,7 +119,8 @@ struct router *router_open(bool passive)
     const char *text =
         arena_printf(&r.env.arena,
                      "{\"bgp\":{\"as\":65001,\"hold_time_seconds\":9,\"restart_time_seconds\":120},"
-                     "\"peer\":{\"address\":\"10.0.0.1\",\"as\":%d,\"passive\":%s}}",
+                     "\"peer\":{\"address\":\"10.0.0.1\",\"as\":%d,\"passive\":%s,"
+                     "\"password\":\"\\ufeff secret\"}}",
                      ROUTER_AS, passive ? "true" : "false");
     ASSERT(json_parse(&r.env.arena, str_of(text), NULL, &settings, NULL) == 0);
     r.env.settings = settings;

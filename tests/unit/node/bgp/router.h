@@ -20,6 +20,7 @@ struct router {
     struct bgp_session *session;
     struct wire wires[ROUTER_WIRES]; /* in the order of their making; further ones are refused */
     int wire_count;
+    struct str md5_key; /* of the wire that the node made last */
     int64_t now_ms;
 };
 

@@ -101,12 +101,21 @@ static void after_the_hold_time_of_an_accepted_connection_the_node_dials(void **
     router_close();
 }
 
+static void the_password_loses_only_its_byte_order_mark(void **state)
+{
+    (void)state;
+    r = router_open(false);
+    assert_true(str_is(r->md5_key, " secret"));
+    router_close();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(in_a_collision_the_higher_identifier_keeps_its_connection),
         cmocka_unit_test(an_established_session_yields_only_when_it_proves_dead),
         cmocka_unit_test(after_the_hold_time_of_an_accepted_connection_the_node_dials),
+        cmocka_unit_test(the_password_loses_only_its_byte_order_mark),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -301,7 +301,8 @@ static void a_token_is_fetched_with_the_credentials_and_sent(void **state)
         "uthorization: Bearer t0k\r\n";
     liar_says(&w->liar, "/v2/x/manifests/v1", "401 Unauthorized", challenge, STR(""))->without = "uthorization:";
     liar_says(&w->liar, w->config_path, "200 OK", "", str_of(w->config_text))->header = "uthorization: Bearer t0k\r\n";
-    assert_int_equal(find(w, &(struct pull_options){.logins = &me, .login_count = 1}), 0);
+    const struct pull_login marked = {.username = "\uFEFFme", .password = "\uFEFFsecret"};
+    assert_int_equal(find(w, &(struct pull_options){.logins = &marked, .login_count = 1}), 0);
 }
 
 static void wrong_credentials_are_unauthorized(void **state)

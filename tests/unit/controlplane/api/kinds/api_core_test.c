@@ -45,6 +45,9 @@ static const struct invalid_case secrets[] = {
     {SECRET("kubernetes.io/dockercfg", ".dockercfg" : ""),
      "Invalid data[.dockercfg]: Invalid value: \"<secret contents redacted>\": unexpected end of "
      "JSON input"},
+    {SECRET("kubernetes.io/dockercfg", ".dockercfg" : "\ufeff{}"),
+     "Invalid data[.dockercfg]: Invalid value: \"<secret contents redacted>\": invalid character in "
+     "JSON: save the file as UTF-8 without a byte order mark"},
     {SECRET("kubernetes.io/ssh-auth", "ssh-privatekey" : ""),
      "Required data[ssh-privatekey]: Required value"},
     {SECRET("kubernetes.io/tls", "tls.crt" : "c"), "Required data[tls.key]: Required value"},
