@@ -28,7 +28,7 @@ extern const struct scenario lease_scenarios[], name_scenarios[], virtual_ip_sce
 extern const struct scenario clock_scenarios[], joining_scenarios[], token_scenarios[],
     restore_scenarios[];
 extern const struct scenario deleted_volume_scenarios[];
-extern const struct scenario notify_scenarios[];
+extern const struct scenario notify_scenarios[], secret_scenarios[];
 extern const struct scenario upgrade_scenarios[], upgrade_drain_scenarios[];
 
 #endif

@@ -21,7 +21,7 @@ static const struct scenario *const tables[] = {
     drain_scenarios,   eviction_scenarios,       pressure_scenarios,   shutdown_scenarios,
     lease_scenarios,   name_scenarios,           virtual_ip_scenarios, clock_scenarios,
     joining_scenarios, token_scenarios,          upgrade_scenarios,    upgrade_drain_scenarios,
-    restore_scenarios, deleted_volume_scenarios, notify_scenarios,
+    restore_scenarios, deleted_volume_scenarios, notify_scenarios,     secret_scenarios,
 };
 
 #define EACH_SCENARIO(s)                                   \
