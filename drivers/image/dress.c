@@ -300,8 +300,10 @@ static int ensure(struct dress *d, const char *path, int model, int otherwise, i
     d->made++;
     rc = like(*ret_fd, model >= 0 ? model : s.fd >= 0 ? s.fd : otherwise);
     forget(&s);
-    if (rc < 0)
+    if (rc < 0) {
         close(*ret_fd);
+        *ret_fd = -1;
+    }
     return rc;
 }
 
@@ -397,6 +399,107 @@ static int follow_link(struct dress *d, const char *path, const struct seen *lin
     return rc;
 }
 
+/* ---- hard links to lower layers ---- */
+
+/* The directory of a layer that has the path's last part. */
+static int open_parent(const struct dress *d, size_t layer, const char *path, int *ret_fd)
+{
+    char above[PATH_BYTES];
+    parent_of(path, above);
+    return path_open_plain(d->layers[layer].fd, above[0] ? above : ".", O_PATH | O_DIRECTORY, false, ret_fd);
+}
+
+static int resolve_parents(struct dress *d, const char *path, char ret_at[PATH_BYTES])
+{
+    char above[PATH_BYTES], place[PATH_BYTES];
+    parent_of(path, above);
+    const int rc = resolve(d, above, place);
+    return rc < 0 ? rc : join(ret_at, place, name_of(path));
+}
+
+/* Replaces both with where the file is that the path means for the layers below that one. */
+static int find_below(const struct dress *d, size_t *layer, char path[PATH_BYTES])
+{
+    struct dress below = {.layers = d->layers, .implied = d->implied, .root.first = d->root.first};
+    char at[PATH_BYTES];
+    struct stat st;
+    while (below.root.first && below.root.first->layer >= *layer)
+        below.root.first = below.root.first->next;
+    int rc = resolve_parents(&below, path, at);
+    if (rc < 0)
+        return rc;
+    /* A layer that implies a directory in place of a link has its files under the link's name. */
+    struct seen resolved = look(&below, at), written = look(&below, path);
+    const bool as_written = written.fd >= 0 && (resolved.fd < 0 || written.layer > resolved.layer);
+    const struct seen *s = as_written ? &written : &resolved;
+    rc = s->fd >= 0 && fstat(s->fd, &st) == 0 && !S_ISDIR(st.st_mode) ? 0 : -E_NOT_FOUND;
+    *layer = s->layer;
+    if (!as_written)
+        memcpy(path, at, PATH_BYTES);
+    forget(&resolved);
+    forget(&written);
+    return rc;
+}
+
+/* Follows links to lower layers, which may lead to further ones. *ret_fd is the file's directory. */
+static int find_file(struct dress *d, size_t layer, char path[PATH_BYTES], int *ret_fd)
+{
+    for (;;) {
+        int rc = ++d->moved > MOVED ? -E_LIMIT : find_below(d, &layer, path);
+        if (rc < 0 || (rc = open_parent(d, layer, path, ret_fd)) < 0 ||
+            !unpack_read_lower_link(*ret_fd, name_of(path), path))
+            return rc;
+        path_close(ret_fd);
+        *ret_fd = -1;
+    }
+}
+
+/* Upper layers must have had their turn. */
+static int link_one(struct dress *d, size_t layer, const char *path)
+{
+    CLEANUP_FD int own_fd = -1, from_fd = -1, to_fd = -1;
+    char target[PATH_BYTES], from[PATH_BYTES], to[PATH_BYTES], above[PATH_BYTES];
+    struct stat own, on_top;
+    if (open_parent(d, layer, path, &own_fd) < 0 || !unpack_read_lower_link(own_fd, name_of(path), target))
+        return 0; /* a later entry has replaced it */
+    memcpy(from, target, sizeof from);
+    int rc = find_file(d, layer, from, &from_fd);
+    if (rc == 0 && (overridden(d, layer, path) || ((rc = resolve_parents(d, path, to)) == 0 && overridden(d, layer, to))))
+        return 0;
+    if (rc == 0) {
+        parent_of(to, above);
+        rc = ensure(d, above, -1, -1, &to_fd);
+    }
+    if (rc == 0 && fstatat(to_fd, name_of(to), &on_top, AT_SYMLINK_NOFOLLOW) == 0) {
+        if (fstatat(own_fd, name_of(path), &own, AT_SYMLINK_NOFOLLOW) == 0 && own.st_ino != on_top.st_ino)
+            return 0; /* of an upper layer */
+        unlinkat(to_fd, name_of(to), 0);
+    }
+    if (rc == 0 && linkat(from_fd, name_of(from), to_fd, name_of(to), 0) < 0)
+        rc = -err_from_errno(errno);
+    d->made++;
+    if (rc < 0)
+        return err_set(d->err, E_SYNTAX, "layer %zu: \"%.200s\": cannot link to \"%.200s\": %s", layer + 1, path, target,
+                       rc == -E_NOT_FOUND ? "neither this layer nor those below it have such a file" : err_text(rc));
+    return 0;
+}
+
+static bool is_lower_link(struct str listed)
+{
+    return str_ends(listed, STR("/"));
+}
+
+static int link_all(struct dress *d)
+{
+    char text[PATH_BYTES];
+    int rc = 0;
+    for (size_t k = d->count; rc == 0 && k-- > 0;)
+        for (struct str rest = d->layers[k].implied, path; rc == 0 && str_split(&rest, '\0', &path);)
+            if (is_lower_link(path) && str_copy(text, sizeof text, str_make(path.p, path.n - 1)))
+                rc = link_one(d, k, text);
+    return rc;
+}
+
 /* ---- all ---- */
 
 static unsigned depth_of(const char *path)
@@ -451,7 +554,7 @@ static int index_implied(struct dress *d)
         rc = add_candidate(d, &d->root, k) ? 0 : -E_NOMEM;
         struct str rest = d->layers[k].implied, path;
         while (rc == 0 && str_split(&rest, '\0', &path))
-            if (path.n && path.n < PATH_BYTES && (rc = add_places(d, path)) == 0)
+            if (path.n && path.n < PATH_BYTES && !is_lower_link(path) && (rc = add_places(d, path)) == 0)
                 rc = map_set(&d->implied[k], path, d, NULL);
     }
     return rc;
@@ -469,9 +572,11 @@ int image_dress(const struct dress_layer *layers, size_t count, int top_fd, bool
         struct str rest = layers[k].implied, path;
         char text[PATH_BYTES];
         while (rc == 0 && str_split(&rest, '\0', &path))
-            if (path.n && str_copy(text, sizeof text, path))
+            if (path.n && !is_lower_link(path) && str_copy(text, sizeof text, path))
                 rc = dress_one(&d, text);
     }
+    if (rc == 0)
+        rc = link_all(&d);
     for (size_t k = 0; d.implied && k < count; k++)
         map_done(&d.implied[k], NULL);
     mem_free(d.implied);

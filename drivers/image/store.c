@@ -301,8 +301,9 @@ int image_store_put(struct image_store *s, const struct image_addition *add, str
         return err_set_errno(err, "cannot store the layers of image %s", add->id);
     if (image_make(add, &i) < 0)
         return err_set(err, E_NOMEM, "out of memory for an image");
-    image_top_make(s, i); /* before the image is known on disk */
-    int rc = update(s, i, add, err);
+    int rc = image_top_make(s, i, err); /* before the image is known on disk */
+    if (rc == 0)
+        rc = update(s, i, add, err);
     if (rc < 0) {
         forget_image(s, i);
         image_free(i);

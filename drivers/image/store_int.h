@@ -27,8 +27,9 @@ int image_file_write(int dir_fd, const char *name, struct str content, struct er
 void image_layer_name(const char *digest, bool part, char ret_name[STORE_NAME_BYTES]);
 /* Removes the list and the blob of a layer that is no more. */
 void image_layer_forget(struct image_store *s, const char *digest);
-/* Makes the image's top, if it needs one: without it the image is as its layers are one by one. */
-void image_top_make(struct image_store *s, const struct image *i);
+/* Makes the image's top, if it needs one: without it the image is as its layers are one by one.
+ * Fails only for a hard link to a lower layer that cannot be made. */
+int image_top_make(struct image_store *s, const struct image *i, struct err *failure) MUST_CHECK;
 void image_top_remove(struct image_store *s, const char *id);
 /* Removes those of no image. */
 int image_tops_clean(struct image_store *s) MUST_CHECK;

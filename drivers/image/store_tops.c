@@ -71,7 +71,7 @@ static int dress(struct image_store *s, const struct image *i, int top_fd, bool 
         layers[n].fd = openat(s->layers_fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
         rc = layers[n].fd < 0 ? err_set_errno(err, "layer %s", name) : read_list(s, i->diff_ids[n], &lists[n]);
         layers[n].implied = buf_str(&lists[n]);
-        implied += n ? buf_len(&lists[n]) : 0;
+        implied += buf_len(&lists[n]);
     }
     if (rc == 0 && implied)
         rc = image_dress(layers, n, top_fd, ret_needed, err);
@@ -83,7 +83,7 @@ static int dress(struct image_store *s, const struct image *i, int top_fd, bool 
     return rc;
 }
 
-void image_top_make(struct image_store *s, const struct image *i)
+int image_top_make(struct image_store *s, const struct image *i, struct err *failure)
 {
     char part[STORE_NAME_BYTES];
     struct err err = {0};
@@ -100,10 +100,11 @@ void image_top_make(struct image_store *s, const struct image *i)
         rc = err_set_errno(&err, "cannot store %s", part);
     if (fd >= 0)
         close(fd);
-    if (rc < 0)
+    if (rc < 0 && rc != -E_SYNTAX)
         log_warn("image %s: directories that its layers do not list will be owned by root: %s", i->id, err.code ? err.text : err_text(rc));
     if ((rc < 0 || !needed) && tree_remove(s->tops_fd, part) < 0)
         log_warn("image %s: leftovers of its top layer stay until the next start", i->id);
+    return rc == -E_SYNTAX ? err_set(failure, E_SYNTAX, "%s", err.text) : 0;
 }
 
 void image_top_remove(struct image_store *s, const char *id)

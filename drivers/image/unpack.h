@@ -4,6 +4,9 @@
  * devices 0/0, opaque directories get user.overlay.opaque; overlay's own attributes and whiteout
  * devices that a layer brings itself are dropped.
  *
+ * A hard link to a file that the layer lacks becomes a symbolic link that begins with
+ * UNPACK_LOWER_LINK, which dress.h replaces with the file of a lower layer.
+ *
  * Meant for the role `unpack`, chrooted into the directory; every path is also resolved inside the
  * directory (openat2, RESOLVE_IN_ROOT), so that nothing outside is reached without the chroot
  * either. Blocks. On failure the directory holds what was written so far: clear it.
@@ -22,7 +25,8 @@ struct unpack_options {
     const char *diff_id; /* "sha256:<hex>" of the plain tar, or NULL: not checked */
     uint64_t max_bytes;  /* of the plain tar and of the files in it; 0: UNPACK_MAX_BYTES */
     int implied_fd;      /* gets the directories that the layer has without listing them: clean paths, each
-                            with a NUL behind it; 0: not wanted */
+                            with a NUL behind it; and with "/" and a NUL, its links to lower layers. 0: not
+                            wanted, and such links are refused */
     bool bare;           /* files, links and directories, owned by us: archives of images */
     /* The archive of a volume (port/volume_import.h): it has no whiteouts, and leads through no link. A
      * directory that it does not list gets the owner of its first entry.
@@ -33,6 +37,7 @@ struct unpack_options {
     int disk_fd; /* with `volume`: a file outside of the root's quota, on the same file system */
 };
 
+#define UNPACK_LOWER_LINK "/.//./"
 #define UNPACK_MAX_BYTES (UINT64_C(64) << 30)
 
 struct unpack_result {

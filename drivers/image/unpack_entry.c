@@ -68,6 +68,27 @@ static int make_directory(struct unpack *u, int dir_fd, const char *name, const 
     return rc < 0 ? rc : unpack_keep_times(u, e, err);
 }
 
+static int list_lower_link(struct unpack *u, struct err *err)
+{
+    char at[UNPACK_PATH_BYTES + 1];
+    const int rc = unpack_follow_parents(u, u->path, at, err);
+    if (rc < 0)
+        return rc;
+    STR_MUST_FIT(str_append(at, sizeof at, "/"));
+    return map_set(&u->implied, str_of(at), u, NULL) < 0 ? err_set(err, E_NOMEM, "out of memory") : 0;
+}
+
+static int make_lower_link(struct unpack *u, int dir_fd, const char *name, const char *target, struct err *err)
+{
+    char text[sizeof UNPACK_LOWER_LINK + UNPACK_PATH_BYTES] = UNPACK_LOWER_LINK;
+    const int rc = unpack_follow_parents(u, target, text + strlen(text), err);
+    if (rc < 0)
+        return err_wrap(err, rc, "hard link");
+    if (symlinkat(text, dir_fd, name) < 0)
+        return err_set_errno(err, "cannot link to \"%.200s\"", target);
+    return list_lower_link(u, err);
+}
+
 static int make_hardlink(struct unpack *u, int dir_fd, const char *name, const struct tar_entry *e,
                          struct err *err)
 {
@@ -82,14 +103,21 @@ static int make_hardlink(struct unpack *u, int dir_fd, const char *name, const s
     const char *slash = strrchr(target, '/');
     const char *last = slash ? slash + 1 : target;
     STR_MUST_COPY(above, sizeof above, str_make(target, slash ? (size_t)(slash - target) : 0));
+    const bool has_lower = u->o->implied_fd && !u->o->bare && !u->o->volume;
     rc = unpack_open(u, above, O_RDONLY | O_DIRECTORY, &fd);
+    if (rc == -E_NOT_FOUND && has_lower)
+        return make_lower_link(u, dir_fd, name, target, err);
     if (rc < 0)
         return err_set(err, E_SYNTAX, "hard link to \"%.200s\", which is not in the layer", target);
-    if (fstatat(fd, last, &st, AT_SYMLINK_NOFOLLOW) < 0 || S_ISDIR(st.st_mode) ||
-        (!u->o->volume && unpack_is_whiteout(&st)))
+    const bool absent = fstatat(fd, last, &st, AT_SYMLINK_NOFOLLOW) < 0;
+    if (absent && has_lower)
+        rc = make_lower_link(u, dir_fd, name, target, err);
+    else if (absent || S_ISDIR(st.st_mode) || (!u->o->volume && unpack_is_whiteout(&st)))
         rc = err_set(err, E_SYNTAX, "hard link to \"%.200s\", which is not a file in the layer", target);
     else if (linkat(fd, last, dir_fd, name, 0) < 0)
         rc = err_set_errno(err, "cannot link to \"%.200s\"", target);
+    else if (has_lower && S_ISLNK(st.st_mode) && unpack_read_lower_link(dir_fd, name, above))
+        rc = list_lower_link(u, err);
     close(fd);
     return rc;
 }

@@ -35,7 +35,7 @@ struct unpack {
     struct timespec parent_time;
     bool has_default_acl;
 
-    struct map implied; /* directories that no entry has listed so far */
+    struct map implied; /* directories that no entry has listed so far, and links to lower layers */
     struct buf times; /* records of directories: struct unpack_times and the path with its NUL */
 };
 
@@ -55,6 +55,10 @@ int unpack_parent(struct unpack *u, const char *clean, int *ret_fd, const char *
 void unpack_forget_parent(struct unpack *u);
 /* Opens a clean path inside the root. */
 int unpack_open(struct unpack *u, const char *clean, int flags, int *ret_fd) MUST_CHECK;
+/* Where a clean path leads when this layer's links are followed, except one in its last part. */
+int unpack_follow_parents(struct unpack *u, const char *clean, char ret_at[UNPACK_PATH_BYTES], struct err *err) MUST_CHECK;
+/* Whether the entry is an UNPACK_LOWER_LINK; and the path that it stands for. */
+bool unpack_read_lower_link(int dir_fd, const char *name, char ret_target[UNPACK_PATH_BYTES]);
 bool unpack_is_whiteout(const struct stat *st);
 int unpack_set_opaque(int dir_fd, struct err *err) MUST_CHECK;
 

@@ -136,6 +136,25 @@ static int follow_links(struct unpack *u, const char *clean, char ret_at[UNPACK_
     return 0;
 }
 
+int unpack_follow_parents(struct unpack *u, const char *clean, char ret_at[UNPACK_PATH_BYTES], struct err *err)
+{
+    char above[UNPACK_PATH_BYTES];
+    const char *slash = strrchr(clean, '/');
+    STR_MUST_COPY(above, sizeof above, str_make(clean, slash ? (size_t)(slash - clean) : 0));
+    const int rc = follow_links(u, above, ret_at, err);
+    if (rc == 0 && !str_append(ret_at, UNPACK_PATH_BYTES, "%s%s", ret_at[0] ? "/" : "", slash ? slash + 1 : clean))
+        return err_set(err, E_LIMIT, "its path is too long");
+    return rc;
+}
+
+bool unpack_read_lower_link(int dir_fd, const char *name, char ret_target[UNPACK_PATH_BYTES])
+{
+    char text[UNPACK_PATH_BYTES];
+    const ssize_t n = readlinkat(dir_fd, name, text, sizeof text), skip = sizeof UNPACK_LOWER_LINK - 1;
+    return n > skip && memcmp(text, UNPACK_LOWER_LINK, (size_t)skip) == 0 &&
+           str_copy(ret_target, UNPACK_PATH_BYTES, str_make(text + skip, (size_t)(n - skip)));
+}
+
 static int make_parents(struct unpack *u, const char *clean, struct err *err)
 {
     char prefix[UNPACK_PATH_BYTES] = "";

@@ -181,6 +181,72 @@ static void a_link_of_a_lower_layer_stays(void **state)
     close(root);
 }
 
+static void expect_text(int root, const char *path, const char *expected)
+{
+    char text[16] = "";
+    int fd;
+    if (path_open_plain(root, path, O_RDONLY, false, &fd) < 0)
+        fail_msg("%s is no file", path);
+    assert_true(read(fd, text, sizeof text - 1) >= 0);
+    close(fd);
+    assert_string_equal(text, expected);
+}
+
+static void a_hard_link_reaches_into_a_lower_layer(void **state)
+{
+    struct place *p = *state;
+    static const struct tar_make links[] = {
+        {.name = "home/app/c", .type = '1', .link = "usr/lib/libc.so"}, {.name = "again", .type = '1', .link = "home/app/c"},
+        {.name = "symbolic", .type = '1', .link = "lib"}, {.name = "lib/by-link", .type = '1', .link = "lib/libc.so"},
+        {.name = "x", .type = '1', .link = "gone/x"}, {.name = ".wh.gone"},
+        {.name = "replaced", .type = '1', .link = "usr/lib/libc.so"}, {.name = "replaced", .data = "own"},
+        {.name = "removed", .type = '1', .link = "usr/lib/libc.so"}, {0}};
+    static const struct tar_make later[] = {
+        {.name = "third", .type = '1', .link = "again"}, {.name = "usr/lib/libc.so", .data = "newer"},
+        {.name = "again", .data = "later"}, {.name = ".wh.removed"}, {0}};
+    static const struct tar_make patch[] = {{.name = "lib/libc.so", .data = "patched"}, {0}};
+    char a[IMAGE_DIGEST_TEXT], b[IMAGE_DIGEST_TEXT], c[IMAGE_DIGEST_TEXT], d[IMAGE_DIGEST_TEXT];
+    const char *const ids[] = {layer(p, base, a), layer(p, links, b), layer(p, later, c)},
+               *const others[] = {a, layer(p, patch, d), b};
+    struct stat one, two;
+    int root = root_of(p, '1', ids, 2);
+    expect(root, "home/app", S_IFDIR | 0700, 1001, 1002);
+    expect(root, "symbolic", S_IFLNK | 0777, 0, 0);
+    expect_text(root, "again", "c");
+    expect_text(root, "usr/lib/by-link", "c");
+    expect_text(root, "x", "x");
+    expect_text(root, "replaced", "own");
+    assert_false(fstatat(root, "home/app/c", &one, AT_SYMLINK_NOFOLLOW) || fstatat(root, "usr/lib/libc.so", &two, 0));
+    assert_int_equal(one.st_ino, two.st_ino);
+    close(root);
+    root = root_of(p, '2', ids, 3);
+    expect_text(root, "home/app/c", "c");
+    expect_text(root, "third", "c");
+    expect_text(root, "again", "later");
+    assert_int_equal(fstatat(root, "removed", &one, AT_SYMLINK_NOFOLLOW), -1);
+    close(root);
+    root = root_of(p, '3', others, 3);
+    expect_text(root, "usr/lib/by-link", "patched");
+    close(root);
+}
+
+static void an_image_whose_hard_link_has_no_file_is_refused(void **state)
+{
+    struct place *p = *state;
+    static const char *const targets[] = {"absent", "home/app", "gone/x", "up/images"};
+    static const struct tar_make between[] = {{.name = ".wh.gone"}, {.name = "up", .type = '2', .link = "../../.."}, {0}};
+    char a[IMAGE_DIGEST_TEXT], b[IMAGE_DIGEST_TEXT], c[IMAGE_DIGEST_TEXT];
+    const char *const ids[] = {layer(p, base, a), layer(p, between, b), c};
+    for (size_t i = 0; i < 2 * sizeof targets / sizeof targets[0]; i++) {
+        const size_t first = i % 2 * 2; /* also as the only layer */
+        const struct image_addition add = {.id = a, .diff_ids = ids + first, .layer_count = 3 - first, .config = STR("{}")};
+        struct err err = {0};
+        layer(p, (struct tar_make[]){{.name = "x", .type = '1', .link = targets[i / 2]}, {0}}, c);
+        assert_int_equal(image_store_put(p->store, &add, &err), -E_SYNTAX);
+        assert_non_null(strstr(err.text, targets[i / 2]));
+    }
+}
+
 static void what_was_removed_in_between_gives_nothing(void **state)
 {
     struct place *p = *state;
@@ -349,6 +415,8 @@ int main(void)
         MOUNTING(attributes_come_from_the_layers_below),
         MOUNTING(a_link_of_a_lower_layer_stays),
         T(an_image_keeps_every_name),
+        MOUNTING(a_hard_link_reaches_into_a_lower_layer),
+        MOUNTING(an_image_whose_hard_link_has_no_file_is_refused),
         MOUNTING(what_was_removed_in_between_gives_nothing),
         MOUNTING(nothing_of_it_outlives_the_image),
         MOUNTING(hostile_links_lead_nowhere),
