@@ -1,20 +1,19 @@
 /*
  * Resource usage of a pod, container or volume. Directories are walked in a worker. See engine.h.
  */
-#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "drivers/runtime/cgroup.h"
 #include "drivers/runtime/usage.h"
 #include "drivers/runtime/worker.h"
 #include "drivers/volume/local.h"
-#include "kernel-glue/abi/path_walk.h"
+#include "kernel-glue/abi/path.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
+#include "lib/port/container_names.h"
 
 enum { DEADLINE_MS = 20000, WALKERS = 2, LOG_PATH_BYTES = 512 };
 
@@ -34,45 +33,6 @@ struct usage_call {
     void *ctx;
     char of[];
 };
-
-struct tree {
-    dev_t device;
-    int64_t *values;
-};
-
-/* It was deleted, cannot exist, or is a mount that refuses root or has lost its server. */
-static bool is_absent(int error)
-{
-    return error == ENOENT || error == ENAMETOOLONG || error == EACCES || error == ENOTCONN ||
-           error == ESTALE;
-}
-
-static int count_entry(void *ctx, int dir_fd, const char *name)
-{
-    const struct tree *tree = ctx;
-    struct stat st;
-    const int rc = path_stat_cached(dir_fd, name, &st);
-    if (rc < 0)
-        return is_absent(errno) ? 0 : rc;
-    if (st.st_dev != tree->device)
-        return 0;
-    const int64_t names = S_ISDIR(st.st_mode) || st.st_nlink < 1 ? 1 : (int64_t)st.st_nlink;
-    tree->values[USAGE_DISK_BYTES] += (int64_t)st.st_blocks * 512 / names;
-    tree->values[USAGE_INODES]++;
-    return S_ISDIR(st.st_mode) ? PATH_WALK_ENTER : 0;
-}
-
-int usage_of_tree(int parent, const char *path, int64_t values[4])
-{
-    struct stat top;
-    const int rc = path_stat_cached(parent, path, &top);
-    if (rc < 0)
-        return is_absent(errno) ? 0 : rc;
-    struct tree tree = {.device = top.st_dev};
-    tree.values = values;
-    return path_walk(parent, path,
-                     &(struct path_walk){.visit = count_entry, .skips = is_absent, .ctx = &tree});
-}
 
 static int64_t proc_number(long pid, const char *file, const char *key)
 {
@@ -114,15 +74,15 @@ void usage_of_processes(const struct task *c, struct worker_output *worker, int6
 static int count_pod_files(const struct usage_call *u, int64_t values[4])
 {
     const struct sandbox *p = u->pod;
-    char path[LOG_PATH_BYTES];
+    char path[LOG_PATH_BYTES], logs[POD_LOG_DIR_BYTES];
     STR_MUST_FORMAT(path, sizeof path, "volumes/%s", u->volume ? u->volume : ".");
     int rc = u->task ? 0 : usage_of_tree(p->dir, path, values);
     if (rc < 0 || u->volume)
         return rc;
     if (!u->task) /* /etc/hosts and the like can be written too */
         rc = usage_of_tree(p->dir, "files", values);
-    if (rc < 0 || !str_format(path, sizeof path, "%s_%s_%s/%s", p->namespace, p->name, p->uid,
-                              u->task ? u->task->name : "."))
+    pod_log_dir(p->namespace, p->name, p->uid, logs);
+    if (rc < 0 || !str_format(path, sizeof path, "%s/%s", logs, u->task ? u->task->name : "."))
         return rc;
     return usage_of_tree(p->e->logs_dir, path, values);
 }

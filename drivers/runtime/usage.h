@@ -6,8 +6,9 @@
 
 enum { USAGE_DISK_BYTES, USAGE_INODES, USAGE_RESIDENT_BYTES, USAGE_THREADS };
 
-/* Bytes and inodes of a tree. Hard links are counted once each, other mounts are left out. Fails as
- * path_walk does, and has then counted a part. */
+/* Bytes and inodes of a tree. Each inode counts once, and other mounts are left out. What is
+ * renamed meanwhile is searched for, with bounded effort. Fails as path_walk does, and has then
+ * counted a part. */
 int usage_of_tree(int parent, const char *path, int64_t values[4]) MUST_CHECK;
 /* Memory and threads, for a host that keeps the controllers to itself. What processes share is
  * counted in parts. */

@@ -96,21 +96,37 @@ struct file_status {
 };
 _Static_assert(sizeof(struct file_status) == 256, "statx(2)");
 
+enum { BIRTH_TIME = 0x800 };
+
 static int cached_status(int dir_fd, const char *name, struct file_status *ret_status)
 {
     enum { NO_AUTOMOUNT = 0x800, DONT_SYNC = 0x4000, BASIC_STATS = 0x7ff };
     int flags = AT_EMPTY_PATH | AT_SYMLINK_NOFOLLOW | NO_AUTOMOUNT | DONT_SYNC;
-    return syscall(SYS_statx, dir_fd, name, flags, BASIC_STATS, ret_status) < 0 ? -err_from_errno(errno) : 0;
+    return syscall(SYS_statx, dir_fd, name, flags, BASIC_STATS | BIRTH_TIME, ret_status) < 0 ? -err_from_errno(errno) : 0;
+}
+
+/* Of a struct statx_timestamp. */
+static int64_t time_ns(const uint64_t time[2])
+{
+    return (int64_t)(time[0] * 1000000000 + (uint32_t)time[1]);
+}
+
+int path_stat_times(int dir_fd, const char *name, struct stat *ret_st, struct path_times *ret_times)
+{
+    struct file_status s = {0};
+    const int rc = cached_status(dir_fd, name, &s);
+    if (rc < 0)
+        return rc;
+    *ret_st = (struct stat){.st_mode = s.mode, .st_dev = makedev(s.dev_major, s.dev_minor), .st_ino = s.inode,
+                            .st_nlink = s.links, .st_blocks = (blkcnt_t)s.blocks};
+    *ret_times = (struct path_times){time_ns(s.times + 4), s.mask & BIRTH_TIME ? time_ns(s.times + 2) : 0};
+    return 0;
 }
 
 int path_stat_cached(int dir_fd, const char *name, struct stat *ret_st)
 {
-    struct file_status s = {0};
-    int rc = cached_status(dir_fd, name, &s);
-    if (rc == 0)
-        *ret_st = (struct stat){.st_mode = s.mode, .st_dev = makedev(s.dev_major, s.dev_minor), .st_ino = s.inode,
-                                .st_nlink = s.links, .st_blocks = (blkcnt_t)s.blocks};
-    return rc;
+    struct path_times times;
+    return path_stat_times(dir_fd, name, ret_st, &times);
 }
 
 bool path_is_mount_root(int fd)
@@ -129,7 +145,6 @@ bool path_is_encrypted(int fd)
 
 int64_t path_birth_time_s(int dir_fd, const char *name)
 {
-    enum { BIRTH_TIME = 0x800 };
     struct file_status s = {0};
     return syscall(SYS_statx, dir_fd, name, 0, BIRTH_TIME, &s) == 0 && s.mask & BIRTH_TIME ? (int64_t)s.times[2] : 0;
 }

@@ -34,6 +34,10 @@ const char *path_below(const char *directory, const char *path);
 /* lstat of name ("": of dir_fd itself) from what the kernel has cached, so that a mount point whose server is gone
  * does not block. Sets only the mode, device, inode, link count and blocks. */
 int path_stat_cached(int dir_fd, const char *name, struct stat *ret_st) MUST_CHECK;
+struct path_times {
+    int64_t changed_ns, born_ns; /* ctime, and the time of its creation or 0 */
+};
+int path_stat_times(int dir_fd, const char *name, struct stat *ret_st, struct path_times *ret_times) MUST_CHECK;
 bool path_is_mount_root(int fd);
 bool path_is_encrypted(int fd); /* by fscrypt; does not block either */
 /* When it was created; 0: unknown. */

@@ -3,6 +3,8 @@
 
 #include <signal.h>
 
+#include "lib/base/str_buffer.h"
+
 const char *const container_masked_paths[] = {"/proc/acpi",
                                               "/proc/asound",
                                               "/proc/interrupts",
@@ -93,4 +95,16 @@ int container_signal(struct str name)
         n > REAL_TIME_LAST - REAL_TIME_FIRST)
         return -1;
     return up ? REAL_TIME_FIRST + (int)n : REAL_TIME_LAST - (int)n;
+}
+
+const char *pod_log_dir(const char *namespace, const char *name, const char *uid,
+                        char ret_name[POD_LOG_DIR_BYTES])
+{
+    const size_t room = POD_LOG_DIR_BYTES - sizeof "__";
+    const size_t uid_bytes = strnlen(uid, room);
+    const size_t namespace_bytes = strnlen(namespace, room - uid_bytes);
+    const size_t name_bytes = strnlen(name, room - uid_bytes - namespace_bytes);
+    STR_MUST_FORMAT(ret_name, POD_LOG_DIR_BYTES, "%.*s_%.*s_%.*s", (int)namespace_bytes, namespace,
+                    (int)name_bytes, name, (int)uid_bytes, uid);
+    return ret_name;
 }
