@@ -13,6 +13,7 @@
 #include "lib/base/limits.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/json.h"
+#include "lib/port/container_names.h"
 #include "lib/port/file.h"
 
 enum { DEADLINE_MS = 25000, TEXT_BYTES = 256 * 1024, PATH_BYTES = 512 };
@@ -180,8 +181,9 @@ static void add_container(struct count *c, struct json *pod, const struct task *
     }
     if (!c->disks)
         return;
-    if (!str_format(path, sizeof path, "%s_%s_%s/%s", t->pod->namespace, t->pod->name, t->pod->uid,
-                    t->name))
+    char logs[POD_LOG_DIR_BYTES];
+    pod_log_dir(t->pod->namespace, t->pod->name, t->pod->uid, logs);
+    if (!str_format(path, sizeof path, "%s/%s", logs, t->name))
         return;
     add_tree(c, group, "logs", c->e->logs_dir, path);
     add_tree(c, group, "rootfs", t->dir, "upper");

@@ -8,6 +8,7 @@
 #include "kernel-glue/abi/path.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
+#include "lib/port/container_names.h"
 #include "lib/port/file.h"
 
 enum { DATA_DIR, RUN_DIR, KUBELET_DIR, DIRS };
@@ -49,9 +50,8 @@ static int unmount_all(const struct sandbox *p, struct worker_output *out)
 static int delete_all(const struct sandbox *p)
 {
     const struct engine *e = p->e;
-    char logs[NAME_MAX + 1];
-    if (!str_format(logs, sizeof logs, "%s_%s_%s", p->namespace, p->name, p->uid))
-        log_debug("the name of the log directory of pod %s is cut", p->uid);
+    char logs[POD_LOG_DIR_BYTES];
+    pod_log_dir(p->namespace, p->name, p->uid, logs);
     /* The logs go first: after a crash, only the pod's record leads to them. */
     const int logs_rc = path_remove_tree(e->logs_dir, logs);
     int rc = path_remove_tree(e->run_dir, p->uid);

@@ -6,6 +6,7 @@ import os
 import signal
 import subprocess
 import sys
+import tarfile
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
@@ -65,9 +66,10 @@ def group_of_volumes(h: hosts.Hosts) -> None:
 
 
 def as_with_containerd(h: hosts.Hosts) -> None:
-    files = layers.tar({"etc/passwd": b"web:x:7:8::/:\n", "etc/group": b"more:x:9:web\n"})
+    files = layers.tar({"etc/passwd": b"web:x:7:8::/:\n", "etc/group": b"more:x:9:web\n",
+                        "bin/id": layers.link("bin/busybox", tarfile.LNKTYPE)})
     image = layers.Registry(hosts.NETWORK + ".1").add("web", [layers.busybox(), files], User="web")
-    identity = "echo $(busybox id -u) $(busybox id -G)"
+    identity = "[ ! -L /bin/id ] && echo $(/bin/id -u) $(/bin/id -G)"
     apply(h, pod("covered", identity + "; busybox sleep 10000", EMPTY, {
         "image": image, "imagePullPolicy": "IfNotPresent", "tty": True, "volumeMounts": [{"name": "v", "mountPath": "/etc"}]}),
         pod("vpn", container={"securityContext": {"readOnlyRootFilesystem": True}}, securityContext={"fsGroup": 5},
@@ -140,6 +142,32 @@ def sources_that_went(h: hosts.Hosts) -> None:
     same(until(lambda: inside(h, "stays", "cat /v/a")), "b")
 
 
+def longest_names(h: hosts.Hosts) -> None:
+    namespace, name, container, volume, secret = "n" * 63, "p" * 62 + "." + "q" * 190, "c" * 63, "v" * 63, "s" * 253
+    logs = f"{h.host('node2').data}/logs"
+    scope = ("-n", namespace, name)
+    one = pod(name, "hostname; cat /v/a; echo; sleep 10000; exit", volumes=[{"name": volume, "secret": {"secretName": secret}}],
+              container={"name": container, "volumeMounts": [{"name": volume, "mountPath": "/v"}]})
+    one["metadata"] = {"name": name, "namespace": namespace}
+    apply(h, thing("Namespace", namespace), thing("Secret", secret, stringData={"a": "b"}, metadata={"name": secret, "namespace": namespace}))
+    until(lambda: h.api().find("serviceaccount", "default", namespace))
+    apply(h, one)
+    wait_event(h, name, "Started container")
+    said = "p" * 62 + "\nb"
+    until(lambda: kubectl(h, "logs", *scope, check=False).strip(), lambda text: text == said)
+    for role in "runtime", "node":
+        incidents.kill(h.roles("node2")[role])
+    until(lambda: kubectl(h, "exec", *scope, "--", "cat", "/v/a", check=False), lambda text: text == "b")
+    links = glob.glob(f"{logs}/containers/ppp*")
+    same([os.path.exists(os.readlink(link).replace("/var/log", logs, 1)) for link in links], [True])
+    summary = json.loads(kubectl(h, "get", "--raw", "/api/v1/nodes/node2/proxy/stats/summary"))
+    expect([p for p in summary["pods"] if p["podRef"]["name"] == name][0]["containers"][0]["logs"]["usedBytes"] > 0, "its log has no size")
+    kubectl(h, "exec", *scope, "--", "killall", "sleep", check=False)
+    until(lambda: kubectl(h, "logs", "--previous", *scope, check=False), lambda text: text.startswith(said))
+    kubectl(h, "delete", "pod", *scope)
+    until(lambda: not glob.glob(f"{logs}/pods/nnn*") + glob.glob(f"{logs}/containers/ppp*"))
+
+
 def rejections(h: hosts.Hosts) -> None:
     # Shows PodSpec: os nodeSelector
     # Shows PodSecurityContext: runAsNonRoot
@@ -203,10 +231,11 @@ if __name__ == "__main__":
         ("of a container's runs two are kept, and /etc/hosts outlasts them", old_containers),
         ("a deadline ends pods that run and pods that wait", deadlines),
         ("pods whose Secret went while the kubelet was away restart and are deleted", sources_that_went),
+        ("a pod with the longest names runs, has logs and events, and leaves nothing", longest_names),
         ("what cannot run says why in its status", rejections),
         ("or in an event", warnings),
         ("fields of features that are not served are named", unknown_fields),
-        ("users, terminals and tun are as with containerd; the pod's files in /etc stay writable", as_with_containerd),
+        ("users, hard links, terminals and tun are as with containerd; the pod's files in /etc stay writable", as_with_containerd),
         ("a user that the image lacks may be in a mounted /etc/passwd", mounted_users),
         ("image load skips nodes with another kubelet", other_kubelets),
     ]))

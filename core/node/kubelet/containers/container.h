@@ -117,7 +117,7 @@ void container_instance_clear(struct instance *i);
 
 /* termination.c: reads the termination message of the instance that ended, then calls done. */
 void termination_read(struct container *c, void (*done)(struct container *c));
-/* "<ns>_<pod>_<uid>/<container>/<attempt>.log" in the arena. */
+/* "<pod_log_dir>/<container>/<attempt>.log" in the arena. */
 const char *container_log_path(struct arena *a, const struct container *c, uint32_t attempt);
 
 /* image.c: ends in container_create, or in PULL_FAILED. */

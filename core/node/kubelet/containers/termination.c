@@ -12,6 +12,7 @@
 #include "node/kubelet/pod.h"
 #include "node/kubelet/server/logs.h"
 #include "lib/port/fd.h"
+#include "lib/port/container_names.h"
 
 enum { MESSAGE_BYTES = 4096, TAIL_BYTES = 2048, TAIL_LINES = 80, LOG_READ_BYTES = 24 * 1024 /* with one whole entry */ };
 
@@ -27,7 +28,8 @@ struct reading {
 const char *container_log_path(struct arena *a, const struct container *c, uint32_t attempt)
 {
     const struct pod *p = c->pod;
-    return arena_printf(a, "%s_%s_%s/%s/%u.log", p->namespace, p->name, p->uid, c->name, attempt);
+    char dir[POD_LOG_DIR_BYTES];
+    return arena_printf(a, "%s/%s/%u.log", pod_log_dir(p->namespace, p->name, p->uid, dir), c->name, attempt);
 }
 
 static void finish(struct reading *r)
