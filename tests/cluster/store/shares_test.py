@@ -67,13 +67,17 @@ def too_many_load_balancers(api: Api) -> None:
     create(api, "machine.keelson.dev/v1alpha1", "AddressPool", "", "lan", spec={"addresses": ["192.0.2.1-192.0.2.20"]})
     for n in range(1, 21):
         create(api, "v1", "Service", "a", f"web{n}", spec={**spec, "loadBalancerIP": f"192.0.2.{n}"})
-    until(lambda: (served("a"), str(api.list("services", "a")).count("Namespace a has used up its share")), lambda n: n == (19, 1))
+    until(lambda: (served("a"), str(api.list("services", "a")).count("Namespace a has used up its share")), lambda n: n == (18, 2))
     until(lambda: "namespace a asked for more than its share of load balancer" in str(api.call("GET", "/health-report")["notes"]))
     create(api, "v1", "Service", "b", "web", spec=spec)
-    until(lambda: served("b"), what="the last address")
+    until(lambda: served("b"), what="an address that is left")
+    create(api, "v1", "Service", "b", "more", spec=spec)
+    until(lambda: "Namespace b has used up its share" in str(api.list("services", "b")), what="the refusal of the last address")
+    create(api, "v1", "Service", "default", "web", spec=spec)
+    until(lambda: served("default"), what="the last address")
     create(api, "v1", "Service", "a", "more", spec=spec)
     api.patch("addresspool", "lan", {"spec": {"addresses": ["192.0.2.1-192.0.2.24"]}})
-    until(lambda: served("a") == 20, what="addresses from the larger pool")
+    until(lambda: served("a") == 19, what="addresses from the larger pool")
 
 
 def the_built_in_store_is_shared() -> None:

@@ -1,6 +1,10 @@
-/* Divides each IP family of an AddressPool among namespaces, by the rule of lib/base/share.h. */
+/* Divides each IP family of an AddressPool among namespaces, by the rule of lib/base/share.h.
+ * Addresses are never taken back, so a second namespace could take all that the first one must
+ * leave. The last ones of a pool are therefore only for namespaces that have none. */
 #include "controlplane/controllers/services/load_balancer_int.h"
 #include "lib/base/share.h"
+
+enum { SMALL_POOL = 16 /* one namespace may have all */, RESERVE_MIN = 2, RESERVE_DIVISOR = 32 };
 
 struct search {
     const char *namespace;
@@ -8,7 +12,7 @@ struct search {
 };
 
 struct usage {
-    uint64_t held, requested, free; /* `requested` counts as free too */
+    uint64_t size, held, requested, free; /* `requested` counts as free too */
 };
 
 static bool find_namespace(void *ctx, struct object *o)
@@ -31,6 +35,7 @@ static void count_address(struct balancer_job *j, const char *namespace,
     char text[NET_ADDR_TEXT], token[LB_TOKEN_BYTES];
     const struct str address = str_of(net_addr_format(addr, false, text));
     const char *promised_to = map_get(&j->u->promised, address);
+    usage->size += promised_to || !pool_addresses_excluded(addr);
     if (promised_to) {
         usage->held += str_is(str_make(promised_to, strcspn(promised_to, "/")), namespace);
     } else if (cache_index_count(j->u->services, LB_INDEX, text)) {
@@ -63,7 +68,7 @@ static struct usage usage_of(struct balancer_job *j, const char *namespace,
     for (const struct json *e = json_first(ranges); next_range(&e, family, &r);)
         do
             count_address(j, namespace, &r.first, &usage);
-        while (usage.free - usage.requested <= services && address_range_shift(&r));
+        while (usage.free - usage.requested <= services + RESERVE_MIN && address_range_shift(&r));
     return usage;
 }
 
@@ -80,19 +85,27 @@ static bool has_more_than(const struct json *ranges, uint8_t family, uint64_t co
     return size > count;
 }
 
+/* The rule applies to the moment before the address is taken, so that a small pool can be filled.
+ */
+static bool may_take_one(uint64_t size, uint64_t held, uint64_t free)
+{
+    const uint64_t part = size / RESERVE_DIVISOR, reserve = part > RESERVE_MIN ? part : RESERVE_MIN;
+    if (held && size > SMALL_POOL && free <= reserve)
+        return false;
+    return share_allows(held + free, held, held, 0);
+}
+
 bool pool_shares_allow(struct balancer_job *j, const struct json *ranges, uint8_t family)
 {
     if (has_more_than(ranges, family, 2 * cache_index_count(j->u->services, LB_INDEX, LB_ALL)))
         return true;
     const struct usage u = usage_of(j, j->object->namespace, ranges, family);
-    /* For the moment before it takes one, so that a namespace can have all of a tiny pool. */
-    return !u.free || share_allows(u.held + u.free, u.held, u.held, 0);
+    return !u.free || may_take_one(u.size, u.held, u.free);
 }
 
 bool pool_shares_cover_requests(struct balancer_job *j, const char *namespace,
                                 const struct json *ranges, uint8_t family)
 {
     const struct usage u = usage_of(j, namespace, ranges, family);
-    const uint64_t before_last = u.held + u.requested - 1;
-    return !u.requested || share_allows(u.held + u.free, before_last, before_last, 0);
+    return !u.requested || may_take_one(u.size, u.held + u.requested - 1, u.free - u.requested + 1);
 }
