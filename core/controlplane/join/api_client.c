@@ -32,6 +32,8 @@ struct api_client {
     struct client_server known[CLIENT_SERVERS];
     size_t known_count;
     struct reverse_tunnel *reverse_tunnel;
+    void (*nat_known)(void *ctx);
+    void *nat_ctx;
     struct loopback_api *loopback;
     struct api_search *search; /* NULL: this node has its own API server */
     struct loop_task learning;
@@ -124,15 +126,30 @@ bool api_client_behind_nat(const struct api_client *c)
     return reverse_tunnel_is_needed(c->reverse_tunnel);
 }
 
+void api_client_on_nat_known(struct api_client *c, void (*known)(void *ctx), void *ctx)
+{
+    c->nat_known = known;
+    c->nat_ctx = ctx;
+}
+
+static void nat_decided(void *ctx)
+{
+    const struct api_client *c = ctx;
+    if (c->nat_known)
+        c->nat_known(c->nat_ctx);
+}
+
 /* Unless it is known to be needed, it does not hold up the node's start. */
 void api_client_keep_reverse_tunnel(struct api_client *c, bool node_ready)
 {
     const struct role_env *env = c->env;
     const struct json *said = json_path(env->settings, "network.reverse_tunnel");
     struct client_server all[CLIENT_SERVERS];
-    struct reverse_tunnel_options o = {.loop = env->loop, .net = env->net,
+    struct reverse_tunnel_options o = {.loop = env->loop, .net = env->net, .decided = nat_decided, .ctx = c,
                                  .kubelet = env->start.net.addrs[0], .always = json_bool(said, false)};
     o.kubelet.port = KUBELET_PORT;
+    if (node_ready && (env->start.join.role != JOIN_WORKER || json_bool(said, false) == json_bool(said, true)))
+        nat_decided(c); /* by the role or the setting */
     if (c->reverse_tunnel || env->start.join.role != JOIN_WORKER || !json_bool(said, node_ready))
         return;
     struct err err = {0};

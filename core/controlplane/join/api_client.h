@@ -23,6 +23,8 @@ struct identity *api_client_identity(struct api_client *c);
 /* Of the role `node`, once connected: keeps a reverse tunnel open (reverse_tunnel.h) where a worker needs one. */
 void api_client_keep_reverse_tunnel(struct api_client *c, bool node_ready);
 bool api_client_behind_nat(const struct api_client *c); /* or a firewall: it needs that tunnel */
+/* known: that has been decided, perhaps again. NULL: nobody is told. */
+void api_client_on_nat_known(struct api_client *c, void (*known)(void *ctx), void *ctx);
 /* Of the role `node`, once connected: opens network.loopback_api_port (loopback_api.h). -E_NOMEM. */
 int api_client_serve_loopback(struct api_client *c, struct pool_notes *notes) MUST_CHECK;
 /* Once connected, on a control plane node: a second client, which never leaves the node's own API server.

@@ -68,7 +68,9 @@ static void on_head(void *ctx, const struct http_head *head)
     } else if (status != 204) {
         conn_free(conn);
         failed(t, status == 101 ? "out of memory" : http_status_text(status));
+        return;
     }
+    t->o->decided(t->o->ctx);
 }
 
 static void on_end(void *ctx, int rc, const char *message)

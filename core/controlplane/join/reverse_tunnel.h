@@ -13,9 +13,11 @@ struct reverse_tunnel;
 struct reverse_tunnel_options {
     struct loop *loop;
     struct net net;
-    struct tls_context *tls; /* with the node's certificate; outlives it */
-    struct net_addr kubelet; /* as API servers would dial it */
-    bool always;             /* else only to those that see this node under another address */
+    struct tls_context *tls;    /* with the node's certificate; outlives it */
+    struct net_addr kubelet;    /* as API servers would dial it */
+    bool always;                /* else only to those that see this node under another address */
+    void (*decided)(void *ctx); /* an API server has said whether it needs one */
+    void *ctx;
 };
 
 int reverse_tunnel_new(const struct reverse_tunnel_options *o,

@@ -43,9 +43,10 @@ static void index_slice(const struct json *node, void (*emit)(void *, const char
 
 static struct endpoint endpoint_of(const struct json *node)
 {
-    const struct str served =
-        json_str(json_get(json_path(node, "metadata.annotations"), DNS_SERVED_ANNOTATION));
+    const struct json *annotations = json_path(node, "metadata.annotations");
+    const struct str served = json_str(json_get(annotations, DNS_SERVED_ANNOTATION));
     struct endpoint e = {.ready = served.n && condition_is_true(node, "Ready") &&
+                                  !json_get(annotations, NODE_BEHIND_NAT) &&
                                   str_eq(served, json_path_str(node, "status.nodeInfo.osImage"))};
     struct net_addr addr;
     for (const struct json *j = json_first(json_path(node, "status.addresses"));
