@@ -66,20 +66,29 @@ def ports_of_others_are_not_captured(h: Testbed) -> None:
     h.api().delete("service", "greedy")
 
 
-def later_listeners_get_their_port(h: Testbed) -> None:
+def later_listeners_wait_for_their_port(h: Testbed) -> None:
     h.apply(balancer("door", "a", 8081))
     becomes(lambda: answers(h, 8081), ["a"] * 3)
     h.run(pod("daemon", "node2", "exec httpd -f -p 8081", {"ports": []}, hostNetwork=True),
           pod("mapped", "node3", container={"ports": [{"containerPort": 8080, "hostPort": 8081}]}))
-    becomes(lambda: (answers(h, 8081), listed(h, "door")), (["a", "<", "m"], [lan(11)]))  # httpd's page for 404
+    says(lambda: events(h, "mapped"), "hostPort TCP/8081 is in use on node node3")
+    says(lambda: str(h.get("node", "node2")["metadata"]["annotations"]), "a program in the host")
+    expect(answers(h, 8081, *LONG_CONNECT) == ["a"] * 3, "the port was taken")
+    h.api().delete("service", "door")
+    becomes(lambda: answers(h, 8081), ["", "<", "m"])  # httpd's page for 404
+    h.apply(balancer("door", "a", 8081))
+    becomes(lambda: (answers(h, 8081), listed(h, "door")), (["a", "<", "m"], [lan(11)]))
     says(lambda: events(h, "door"), "TCP/8081 is in use on node node2")
     h.api().delete("pod", "daemon", "mapped")
     becomes(lambda: (answers(h, 8081), listed(h, "door")), (["a"] * 3, addresses(h)))
 
 
 def another_ingress_controller_takes_over(h: Testbed) -> None:
-    h.apply(service("site", "c"), balancer("controller", "b", 80))
+    h.apply(service("site", "c"))
     h.k("create", "ingress", "site", "--rule=site.test/*=site:8080")
+    becomes(lambda: answers(h, 80, "-H", "Host: site.test"), ["c"] * 3)
+    h.apply(balancer("controller", "b", 80))
+    says(lambda: events(h, "controller"), "TCP/80 is in use on node")
     becomes(lambda: (answers(h, 80, "-H", "Host: site.test"), listed(h, "controller")), (["c"] * 3, []))
     h.apply({"apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": {"name": "other"},
              "spec": {"controller": "example.com/other"}})
@@ -110,7 +119,7 @@ STEPS = [
     ("a load balancer without a pool is served at every node's addresses", every_node_serves),
     ("its traffic policy, requested address and source ranges apply", fields_apply),
     ("it captures no port of the node or of another Service, and reports them", ports_of_others_are_not_captured),
-    ("a program or hostPort that comes later gets its port", later_listeners_get_their_port),
+    ("it neither loses its port to a later program or hostPort, nor takes theirs", later_listeners_wait_for_their_port),
     ("a classless Ingress has port 80 until another controller is installed", another_ingress_controller_takes_over),
     ("it yields to MetalLB, kube-vip, a cloud and any controller that writes an address", other_load_balancers_take_over),
 ]

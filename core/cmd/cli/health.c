@@ -149,7 +149,8 @@ static int check_kind(struct session *s, struct health_cluster *c, enum health_k
                       struct err *err)
 {
     const struct health_kind *k = &health_kinds[id];
-    const char *path = arena_printf(s->arena, "/apis/%s/%s", k->api_version, k->resource);
+    const char *path = arena_printf(s->arena, "/%s/%s/%s", k->group[0] ? "apis" : "api",
+                                    k->api_version, k->resource);
     const int rc = session_each(s, path, k->workload, add_object, &(struct listing){c, id}, err);
     c->listed[id] = rc == 0;
     if (s->status == 404)

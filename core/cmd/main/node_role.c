@@ -25,6 +25,7 @@
 #include "controlplane/join/api_client.h"
 #include "controlplane/join/certificate_report.h"
 #include "controlplane/join/disk_id.h"
+#include "controlplane/join/nat_report.h"
 #include "controlplane/join/offline_open.h"
 #include "kernel-glue/boot/packet.h"
 #include "lib/ipc/disable.h"
@@ -38,6 +39,7 @@
 #include "machine/agent/reset.h"
 #include "cmd/main/process_metrics.h"
 #include "node/kubelet/metrics/collectors.h"
+#include "node/kubelet/network/hostports.h"
 #include "node/kubelet/network/path_checks.h"
 #include "node/kubelet/node.h"
 #include "node/kubelet/status/machine_id.h"
@@ -57,6 +59,7 @@ struct facts { /* of the machine, for the Node object */
     char boot_id[ID_BYTES], machine_id[ID_BYTES];
     int64_t cpu_milli, memory_bytes, storage_bytes;
     int data_fd; /* the path to it may be closed to this role's user */
+    bool ran_before;
 };
 
 enum { AGENT_DELAY_MS = 10000 }; /* if the node does not become Ready */
@@ -69,6 +72,7 @@ struct node_role {
     struct runtime runtime;
     struct tls_context *serving;
     struct certificate_report certificates;
+    struct nat_report nat;
     struct node *node;
     struct proxy *proxy;
     struct counting_client counted; /* behind `client` */
@@ -129,7 +133,7 @@ static void learn(struct node_role *r)
     if (sysinfo(&info) == 0)
         f->memory_bytes = (int64_t)info.totalram * info.mem_unit;
     f->data_fd = dup(r->env->sockets[ROLE_SOCKET_DIR]);
-    disk_id_load(f->data_fd, r->disk_id);
+    f->ran_before = disk_id_load(f->data_fd, r->disk_id);
     if (fstatvfs(f->data_fd, &fs) == 0)
         f->storage_bytes = (int64_t)fs.f_blocks * (int64_t)fs.f_frsize;
 }
@@ -285,6 +289,8 @@ static void reached(void *ctx, enum node_mark mark)
     cluster_review_report(&r->review, warn, r);
     if (certificate_report_start(&r->certificates, r->env, r->api, r->client, node_self(r->node)) < 0)
         give_up(r, "reporting the node's certificates", -E_NOMEM, NULL);
+    if (nat_report_start(&r->nat, r->api, r->client, node_self(r->node), r->env->start.node_name) < 0)
+        give_up(r, "reporting whether the node is behind NAT", -E_NOMEM, NULL);
     api_client_keep_reverse_tunnel(r->api, true);
     if (!r->agent)
         loop_timer_set(r->env->loop, &r->agent_start, 0);
@@ -300,6 +306,8 @@ static void told(void *ctx, struct imsg_in *m)
     struct node_role *r = ctx;
     if (operation_client_receive(&r->operation_client, m))
         return;
+    if (m->type == MSG_SHUTDOWN && r->proxy)
+        proxy_shut_down(r->proxy);
     if (m->type == MSG_SHUTDOWN && r->node) {
         uint64_t graceful;
         node_shut_down(r->node, imsg_get_u64(m, TAG_VALUE, &graceful) && graceful, pods_ended);
@@ -357,6 +365,20 @@ static void host_ports(void *ctx, const struct rules_host_port *ports, size_t co
     struct node_role *r = ctx;
     if (r->proxy && proxy_set_host_ports(r->proxy, ports, count) < 0)
         give_up(r, "host ports", -E_NOMEM, NULL);
+}
+
+static void ingress_ports(void *ctx, const struct json *ports)
+{
+    struct node_role *r = ctx;
+    if (proxy_set_ingress_ports(r->proxy, ports) < 0)
+        give_up(r, "the ingress proxy's ports", -E_NOMEM, NULL);
+}
+
+static void port_holders(void *ctx, struct str text)
+{
+    struct node_role *r = ctx;
+    if (r->ingress && ingress_feed_set_holders(r->ingress, text) < 0)
+        give_up(r, "the ingress proxy's ports", -E_NOMEM, NULL);
 }
 
 static void pod_namespaces(void *ctx, struct str table)
@@ -474,6 +496,8 @@ static void start_when_ready(struct node_role *r)
         .listeners = listeners_each,
         .reporter = pool_notes_reporter(&r->pool_notes),
         .appliance = r->env->start.appliance,
+        .data = {r->facts.data_fd, file_read, file_write_atomic, r->facts.ran_before},
+        .ingress = {port_holders, r},
         .routes = r->announced,
         .services = node_services(r->node),
         .self = node_self(r->node),
@@ -487,11 +511,13 @@ static void start_when_ready(struct node_role *r)
         .disabled = json_get(r->env->settings, DISABLE_KEY),
         .service_rejected = node_service_rejected,
         .host_port_rejected = node_host_port_rejected,
+        .describe_pod = hostports_describe_pod,
         .ctx = r->node,
     };
     if ((rc = proxy_new(&p, &r->proxy)) < 0 || (rc = offline_track(r->offline, proxy_slices(r->proxy))) < 0)
         give_up(r, "service proxy", rc, NULL);
-    else if ((rc = ingress_feed_new(r->env, r->client, p.services, proxy_slices(r->proxy), &r->ingress)) < 0)
+    else if ((rc = ingress_feed_new(r->env, r->client, p.services, proxy_slices(r->proxy), ingress_ports, r,
+                                    &r->ingress)) < 0)
         give_up(r, "ingress configuration feed", rc, NULL);
     else
         role_env_ready(r->env);
@@ -592,6 +618,7 @@ int node_role_run(struct role_env *env, struct err *err)
         rc = err_set(err, r.failure.code, "%s", r.failure.text);
     loop_timer_cancel(env->loop, &r.agent_start);
     certificate_report_done(&r.certificates);
+    nat_report_done(&r.nat);
     machine_report_unwatch(&r.reports);
     machine_agent_free(r.agent);
     route_watch_close(&r.routes);

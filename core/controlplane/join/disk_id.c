@@ -5,7 +5,7 @@
 #include "lib/port/crypto.h"
 #include "lib/port/file.h"
 
-void disk_id_load(int dir_fd, char ret_id[DISK_ID_DIGITS + 1])
+bool disk_id_load(int dir_fd, char ret_id[DISK_ID_DIGITS + 1])
 {
     static const char file[] = "disk-id";
     char text[2 * DISK_ID_DIGITS];
@@ -18,8 +18,9 @@ void disk_id_load(int dir_fd, char ret_id[DISK_ID_DIGITS + 1])
         crypto_random(id, sizeof id);
     hex_encode(ret_id, id, sizeof id);
     if (stored || file_write_atomic(dir_fd, file, str_of(ret_id), 0600, &err) == 0)
-        return;
+        return stored;
     log_warn("cannot store the disk's ID, so local volumes would not follow a rename: %s",
              err.text);
     ret_id[0] = 0;
+    return false;
 }

@@ -6,9 +6,11 @@
 #ifndef JOIN_DISK_ID_H
 #define JOIN_DISK_ID_H
 
+#include <stdbool.h>
+
 enum { DISK_ID_DIGITS = 32 };
 
-/* Reads it, or creates it. "" if it cannot be stored, which is logged. */
-void disk_id_load(int dir_fd, char ret_id[DISK_ID_DIGITS + 1]);
+/* Reads it, or creates it. "" if it cannot be stored, which is logged. True: it was there. */
+bool disk_id_load(int dir_fd, char ret_id[DISK_ID_DIGITS + 1]);
 
 #endif

@@ -3,6 +3,7 @@
 
 #include "kube/health/expiry.h"
 #include "kube/health/node.h"
+#include "kube/health/ports.h"
 #include "kube/health/volume_backups.h"
 #include "kube/health/workloads.h"
 #include "kube/machine_api/node_certificates.h"
@@ -27,6 +28,7 @@ const struct health_kind health_kinds[HEALTH_KINDS] = {
     [HEALTH_DEPLOYMENTS] = {"apps", "apps/v1", "deployments", "Deployment", true},
     [HEALTH_STATEFUL_SETS] = {"apps", "apps/v1", "statefulsets", "StatefulSet", true},
     [HEALTH_DAEMON_SETS] = {"apps", "apps/v1", "daemonsets", "DaemonSet", true},
+    [HEALTH_SERVICES] = {"", "v1", "services", "Service", true},
 };
 
 /* since_path: of a time in the object, or NULL. */
@@ -237,6 +239,16 @@ static void add_workload(struct health_cluster *c, enum health_kind_id kind, con
                       json_path_cstr(cause, "message"));
 }
 
+static void add_service(struct health_cluster *c, const struct json *service)
+{
+    const char *conflict = health_ports_of_service(service);
+    if (conflict && ++c->port_conflicts <= HEALTH_NAMED_WORKLOADS)
+        health_report_add(&c->report, about(HEALTH_SERVICES, service, false, "Port conflict", NULL),
+                          "the Service %s/%s does not get all its ports: %s",
+                          json_path_cstr(service, "metadata.namespace"), name_of(service),
+                          conflict);
+}
+
 void health_cluster_init(struct health_cluster *c, struct arena *a, int64_t now_ms)
 {
     *c = (struct health_cluster){.leader = "unknown",
@@ -265,6 +277,8 @@ void health_cluster_add(struct health_cluster *c, enum health_kind_id kind,
         add_backup(c, object);
     else if (kind == HEALTH_VOLUME_RESTORES)
         health_volume_restore_check(&c->report, object, &c->bad_restores);
+    else if (kind == HEALTH_SERVICES)
+        add_service(c, object);
     else
         add_workload(c, kind, object);
 }
@@ -403,6 +417,10 @@ void health_cluster_finish(struct health_cluster *c, int64_t ca_expiry_ms, int64
         health_report_add(r, about(HEALTH_DEPLOYMENTS, NULL, false, "Not ready", NULL),
                           "%u more workloads are not ready",
                           c->unready_workloads - HEALTH_NAMED_WORKLOADS);
+    if (c->port_conflicts > HEALTH_NAMED_WORKLOADS)
+        health_report_add(r, about(HEALTH_SERVICES, NULL, false, "Port conflict", NULL),
+                          "%u more Services do not get all their ports",
+                          c->port_conflicts - HEALTH_NAMED_WORKLOADS);
     for (const struct json *m = json_first(c->disconnected); m; m = m->next)
         health_report_add(r, about(HEALTH_MEMBERS, m, true, "Disconnected", NULL),
                           "member %s at %s is not connected to the leader%s", name_of(m),

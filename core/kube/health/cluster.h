@@ -23,6 +23,7 @@ enum health_kind_id {
     HEALTH_DEPLOYMENTS,
     HEALTH_STATEFUL_SETS,
     HEALTH_DAEMON_SETS,
+    HEALTH_SERVICES,
     HEALTH_KINDS,
 };
 
@@ -36,7 +37,7 @@ struct health_cluster {
     struct health_report report;
     bool listed[HEALTH_KINDS]; /* set by the caller: it has added all objects of the kind */
 
-    unsigned voters, connected, nodes, unready_workloads, bad_restores;
+    unsigned voters, connected, nodes, unready_workloads, bad_restores, port_conflicts;
     const char *leader;
     struct json *disconnected, *upgrades;
     struct json *members, *virtual_ips; /* by name; the latter as health_virtual_ip returns them */

@@ -6,6 +6,7 @@
 #include "kube/health/devices.h"
 #include "kube/health/findings.h"
 #include "kube/health/paths.h"
+#include "kube/health/ports.h"
 #include "kube/health/processes.h"
 #include "kube/health/volume_encryption.h"
 #include "lib/base/str_buffer.h"
@@ -332,6 +333,7 @@ static void check_current(struct health_report *r, const struct json *node,
     health_volume_encryption_check(r, node);
     check_operations(r, node);
     check_host(r, node);
+    health_ports_check_node(r, node);
     check_shared_resources(r, node, machine);
 }
 

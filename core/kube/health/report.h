@@ -5,6 +5,7 @@
  *   node.h       one node, by itself or against its state before a change
  *   findings.h   a machine's faults, which stay until they are acknowledged
  *   workloads.h  the applications on a node, against their state before a change
+ *   ports.h      who does not get a port of a node
  *   cluster.h    all other objects
  *   settings.h   whether a configuration leaves room for pods; pressure.h has the thresholds
  */

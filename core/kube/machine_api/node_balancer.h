@@ -4,8 +4,8 @@
  *  1. The controller reserves the Service's ports, for one Service each, in NODE_PORTS_CONDITION.
  *  2. It lists nodes' addresses in status.loadBalancer with ipMode Proxy, so that no node
  *     intercepts traffic for another.
- *  3. A listed node opens the reserved ports that it does not use itself. It names the others in
- *     its Node's NODE_PORTS_IN_USE, and the controller reports them on the Service.
+ *  3. A listed node opens the reserved ports that nobody else holds there. It names the others
+ *     in its Node's NODE_PORTS_IN_USE, and the controller reports them on the Service.
  *
  * The condition's message and the annotation are port lists: "TCP/80, UDP/53".
  */
@@ -15,10 +15,11 @@
 #include "lib/base/map.h"
 #include "lib/codec/json.h"
 
-#define NODE_PORTS_CONDITION     "machine.keelson.dev/PortsReserved"
-#define NODE_ADDRESSES_CONDITION "machine.keelson.dev/NodeAddressesAssigned"
-#define NODE_PORTS_IN_USE        "machine.keelson.dev/ports-in-use"
-#define NODE_EXCLUDED_LABEL      "node.kubernetes.io/exclude-from-external-load-balancers"
+#define NODE_PORTS_CONDITION      "machine.keelson.dev/PortsReserved"
+#define NODE_ADDRESSES_CONDITION  "machine.keelson.dev/NodeAddressesAssigned"
+#define NODE_PORTS_IN_USE         "machine.keelson.dev/ports-in-use"
+#define NODE_PORT_CONFLICT_REASON "PortConflict" /* of NODE_ADDRESSES_CONDITION */
+#define NODE_EXCLUDED_LABEL       "node.kubernetes.io/exclude-from-external-load-balancers"
 
 enum { PORT_NAME_BYTES = 16 };
 

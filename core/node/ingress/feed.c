@@ -8,6 +8,7 @@
  */
 #include "kube/client/controller.h"
 #include "kube/machine_api/endpoint_address.h"
+#include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/json_index.h"
 #include "lib/ipc/disable.h"
@@ -16,7 +17,7 @@
 #include "node/ingress/ingress_int.h"
 
 #define BY_SERVICE "ingress-service"
-enum { PART_BYTES = 32 * 1024, QUEUED_BYTES = 256 * 1024, AGAIN_MS = 1000 };
+enum { QUEUED_BYTES = 256 * 1024, AGAIN_MS = 1000 };
 /* With one more slice, a Service's text still fits into a message and into the proxy's arena. */
 enum { SERVICE_BYTES = 16 * 1024 * 1024 };
 
@@ -30,7 +31,12 @@ struct ingress_feed {
     struct map due[3];         /* names, by enum stage */
     struct loop_task send;
     struct loop_timer again;
-    bool complete;
+    ingress_ports_fn *ports;
+    void *ctx;
+    struct buf text; /* of the proxy's message that is in progress */
+    char *holders;   /* FEED_HOLDERS */
+    bool complete, holders_due;
+    bool unwanted; /* it is known that this node does not serve */
 };
 
 /* A Service is forgotten only after the sets that used it. */
@@ -145,23 +151,6 @@ static struct str service_text(struct ingress_feed *f, struct arena *a, const ch
     return arena_str(a, buf_str(&text));
 }
 
-static int send_text(struct ingress_feed *f, enum feed_message type, struct str name,
-                     struct str text)
-{
-    unsigned char buffer[PART_BYTES + 512];
-    for (;;) {
-        const size_t n = text.n < PART_BYTES ? text.n : PART_BYTES;
-        struct imsg_out m;
-        imsg_begin(&m, buffer, sizeof buffer, n < text.n ? FEED_PART : type, 0);
-        imsg_put(&m, TAG_VALUE, name);
-        imsg_put(&m, TAG_TEXT, str_make(text.p, n));
-        int rc = role_link_send(f->link, &m);
-        if (rc < 0 || n == text.n)
-            return rc;
-        text = str_make(text.p + n, text.n - n);
-    }
-}
-
 static int send_one(struct ingress_feed *f, enum stage stage, struct str key)
 {
     struct arena a CLEANUP_ARENA = {0};
@@ -174,7 +163,8 @@ static int send_one(struct ingress_feed *f, enum stage stage, struct str key)
         return 0;
     else if (name && stage == SERVICES)
         text = service_text(f, &a, name);
-    return a.failed ? -E_NOMEM : send_text(f, stage == SETS ? FEED_SET : FEED_SERVICE, key, text);
+    return a.failed ? -E_NOMEM
+                    : feed_text_send(f->link, stage == SETS ? FEED_SET : FEED_SERVICE, key, text);
 }
 
 static void check(struct ingress_feed *f, int rc)
@@ -189,6 +179,11 @@ static void send_due(void *ctx)
     struct map_iter it;
     struct str name;
     void *unused;
+    if (f->link && f->holders && f->holders_due) {
+        const int rc = feed_text_send(f->link, FEED_HOLDERS, STR(""), str_of(f->holders));
+        f->holders_due = rc < 0;
+        check(f, rc);
+    }
     if (!f->link || !f->sets || !cache_synced(f->sets) || !cache_synced(f->slices))
         return;
     for (enum stage stage = SERVICES; stage <= FORMER_SERVICES; stage++)
@@ -200,13 +195,22 @@ static void send_due(void *ctx)
             map_remove(&f->due[stage], name);
         }
     if (!f->complete)
-        f->complete = send_text(f, FEED_COMPLETE, STR(""), STR("")) == 0;
+        f->complete = feed_text_send(f->link, FEED_COMPLETE, STR(""), STR("")) == 0;
 }
 
 static void send_soon(void *ctx)
 {
     struct ingress_feed *f = ctx;
     loop_defer(f->env->loop, &f->send);
+}
+
+int ingress_feed_set_holders(struct ingress_feed *f, struct str text)
+{
+    mem_free(f->holders);
+    f->holders = mem_strndup(text.p, text.n);
+    f->holders_due = true;
+    send_soon(f);
+    return f->holders ? 0 : -E_NOMEM;
 }
 
 static void note(struct ingress_feed *f, enum stage stage, const char *name)
@@ -318,10 +322,19 @@ static bool serves(const struct ingress_feed *f, const struct object *service)
     return false;
 }
 
+/* A proxy that restarts keeps its ports. One that is no longer wanted has them until it exits. */
+static void release_ports(struct ingress_feed *f)
+{
+    if (f->unwanted && !f->link)
+        f->ports(f->ctx, NULL);
+}
+
 static void follow(struct ingress_feed *f, const struct object *service)
 {
     const bool wanted = service && serves(f, service) &&
                         !disable_has(json_get(f->env->settings, DISABLE_KEY), PART_INGRESS);
+    f->unwanted = !wanted;
+    release_ports(f);
     if (!wanted && !f->sets && !f->link)
         return;
     if (!wanted)
@@ -348,11 +361,32 @@ static void resend_all(void *ctx)
     send_soon(f);
 }
 
+static void receive_ports(struct ingress_feed *f, const struct imsg_in *m)
+{
+    CLEANUP_ARENA struct arena a;
+    struct str text = STR("");
+    struct json *ports;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    imsg_get(m, TAG_TEXT, &text);
+    buf_append_str(&f->text, text);
+    if (m->type == FEED_PART)
+        return;
+    const int rc =
+        f->text.failed ? -E_NOMEM : json_parse(&a, buf_str(&f->text), NULL, &ports, NULL);
+    buf_done(&f->text);
+    if (rc == 0)
+        f->ports(f->ctx, ports);
+    else
+        log_err("cannot read the ports of the ingress process: %s", err_text(rc));
+}
+
 static void received(void *ctx, struct imsg_in *m)
 {
     struct ingress_feed *f = ctx;
     struct str name, text;
     char key[512];
+    if (m->type == FEED_PART || m->type == FEED_PORTS)
+        receive_ports(f, m);
     if (m->type != FEED_PROBLEM || !f->events || !imsg_get(m, TAG_VALUE, &name) ||
         !imsg_get(m, TAG_TEXT, &text))
         return;
@@ -368,6 +402,9 @@ static void unlinked(void *ctx, int rc)
         role_link_free(f->link);
     f->link = NULL;
     f->complete = false;
+    f->holders_due = true;
+    buf_done(&f->text);
+    release_ports(f);
 }
 
 static void linked(void *ctx, int fd)
@@ -383,14 +420,20 @@ static void linked(void *ctx, int fd)
 }
 
 int ingress_feed_new(struct role_env *env, struct client *client, struct cache *services,
-                     struct cache *slices, struct ingress_feed **ret_feed)
+                     struct cache *slices, ingress_ports_fn *ports, void *ctx,
+                     struct ingress_feed **ret_feed)
 {
     static const struct cache_handlers handlers = {service_changed, resend_all};
     struct ingress_feed *f = mem_alloc(sizeof *f);
     if (!f)
         return -E_NOMEM;
-    *f =
-        (struct ingress_feed){.env = env, .client = client, .services = services, .slices = slices};
+    *f = (struct ingress_feed){.env = env,
+                               .client = client,
+                               .services = services,
+                               .slices = slices,
+                               .ports = ports,
+                               .ctx = ctx};
+    buf_init(&f->text, FEED_TEXT_BYTES);
     loop_task_init(&f->send, send_due, f);
     loop_timer_init(&f->again, resend_all, f);
     int rc = cache_listen(services, &handlers, f, &f->of_services);
@@ -410,7 +453,9 @@ void ingress_feed_free(struct ingress_feed *f)
     role_env_on_link(f->env, ROLE_INGRESS, NULL, NULL);
     cache_unlisten(f->of_services);
     stop(f);
+    f->unwanted = false; /* nobody is told any more */
     unlinked(f, 0);
+    mem_free(f->holders);
     loop_task_cancel(&f->send);
     loop_timer_cancel(f->env->loop, &f->again);
     for (enum stage stage = SERVICES; stage <= FORMER_SERVICES; stage++)

@@ -65,6 +65,8 @@ static void fed(void *ctx, struct imsg_in *m)
         rc = endpoints_put(g, name, buf_str(&g->text));
     else if (rc == 0 && m->type == FEED_SET)
         rc = put_set(g, name, buf_str(&g->text));
+    else if (rc == 0 && m->type == FEED_HOLDERS)
+        rc = held_ports_set(g, buf_str(&g->text));
     else if (m->type == FEED_COMPLETE)
         sweep(g);
     buf_done(&g->text);
@@ -96,6 +98,9 @@ static void linked(void *ctx, int fd)
         fd_close(fd);
         role_exit_fail(g->env, "out of memory for the connection to the node process");
     }
+    g->held.told_hash = 0;
+    if (g->complete)
+        loop_defer(g->loop, &g->settle); /* which tells a new `node` of the ports */
 }
 
 static void stop_now(void *loop)
@@ -131,6 +136,7 @@ void ingress_done(struct ingress *g)
 {
     unlinked(g, 0);
     listeners_done(g);
+    held_ports_done(g);
     udp_flows_done(g);
     tunnels_done(g);
     client_limits_done(&g->client_limits);

@@ -5,6 +5,7 @@
  *
  *   feed.c                      runs in `node`: starts the proxy and sends its configuration
  *   ingress.c                   startup, shutdown, and the receiving end of the feed
+ *   feed_text.c, held_ports.c   long messages; what it tells and learns of the ports' holders
  *   route_set.c, route_table.c  routes; target.c: host and path normalization
  *   endpoints.c                 load balancing; external_name.c: backends with DNS names
  *   listener.c                  ports; buffer_limit.c: memory limit for clients
@@ -28,9 +29,15 @@ int ingress_role_run(struct role_env *env, struct err *err) MUST_CHECK;
 
 struct ingress_feed;
 
+/* ports: all that the proxy wants, as in FEED_PORTS; NULL if it does not run. */
+typedef void ingress_ports_fn(void *ctx, const struct json *ports);
+
 /* services, slices: of all namespaces. They outlive the feed, as do env and client. */
 int ingress_feed_new(struct role_env *env, struct client *client, struct cache *services,
-                     struct cache *slices, struct ingress_feed **ret_feed) MUST_CHECK;
+                     struct cache *slices, ingress_ports_fn *ports, void *ctx,
+                     struct ingress_feed **ret_feed) MUST_CHECK;
 void ingress_feed_free(struct ingress_feed *f); /* accepts NULL */
+/* The text of FEED_HOLDERS; copied. -E_NOMEM. */
+int ingress_feed_set_holders(struct ingress_feed *f, struct str text) MUST_CHECK;
 
 #endif

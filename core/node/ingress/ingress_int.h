@@ -25,7 +25,14 @@ enum feed_message {
     FEED_SET,      /* VALUE: its name; TEXT */
     FEED_COMPLETE, /* what was not told on this link is gone */
     FEED_PROBLEM,  /* the other way. VALUE: a set's name, a space, a reason; TEXT */
+    FEED_HOLDERS,  /* TEXT: the ports that others hold, [{port: "TCP/80", holder, socket}]. One that
+                      is held by a socket is not bound, since its program may be restarting. */
+    FEED_PORTS,    /* the other way. TEXT: all that are wanted, [{port, owner, created, listens}] */
 };
+
+/* In as many parts as it takes. */
+int feed_text_send(struct role_link *link, enum feed_message type, struct str name,
+                   struct str text) MUST_CHECK;
 
 enum {
     FEED_TEXT_BYTES = 18 * 1024 * 1024,
@@ -49,6 +56,11 @@ struct ingress {
     struct buf text; /* of the feed's message that is in progress */
     bool complete, stopping;
     bool asking; /* the supervisor, for a port */
+    struct {
+        struct arena arena;
+        struct map by_port; /* entries of FEED_HOLDERS */
+        uint64_t told_hash; /* of the last FEED_PORTS on this link */
+    } held;
     struct route_table table;
     struct map services, endpoints, names;
     struct list listeners, tunnels;
@@ -143,6 +155,12 @@ size_t listener_connections(const struct listener *l);
 /* False: the client is at its limit. Else its connection or flow must join the group, if any. */
 bool listener_admits_client(const struct listener *l, const struct net_addr *peer,
                             struct conn_group **ret_group);
+
+/* ---- held_ports.c ---- */
+int held_ports_set(struct ingress *g, struct str text) MUST_CHECK; /* of FEED_HOLDERS */
+const struct json *held_ports_find(const struct listener *l);      /* its entry there, or NULL */
+void held_ports_tell(struct ingress *g); /* sends FEED_PORTS, once they have settled and if new */
+void held_ports_done(struct ingress *g);
 
 /* ---- udp_flows.c ---- */
 void udp_flows_init(struct ingress *g);

@@ -1,5 +1,5 @@
 /* Listening ports. A port is bound while a route set names it; if another program holds it, the
- * bind is retried. */
+ * bind is retried once `node` has released it. */
 #include <stdio.h>
 
 #include "lib/base/str_buffer.h"
@@ -143,7 +143,8 @@ static void bind_next(struct ingress *g)
         const bool six = l->listen_sockets[0].fd.fd >= 0;
         unsigned char buffer[128];
         struct imsg_out m;
-        if (l->listen_sockets[six].asked)
+        if (l->listen_sockets[six].asked ||
+            (!six && json_path_bool(held_ports_find(l), "socket", false)))
             continue;
         l->listen_sockets[six].asked = g->asking = true;
         imsg_begin(&m, buffer, sizeof buffer, MSG_LISTEN, 0);
@@ -153,6 +154,24 @@ static void bind_next(struct ingress *g)
             imsg_put_cstr(&m, TAG_FLAGS, "udp");
         role_env_send(g->env, &m);
     }
+    held_ports_tell(g);
+}
+
+/* Another's rules may take the traffic of a port that is bound. */
+static void report_holder(struct listener *l, const struct route_set *s)
+{
+    const struct json *held = held_ports_find(l);
+    char text[400];
+    if (!held) {
+        l->complained &= l->listen_sockets[0].fd.fd < 0;
+        return;
+    }
+    str_shorten_format(text, sizeof text,
+                       "cannot listen on port %u: it is in use by %s; free it or choose another",
+                       l->bound_port, json_path_cstr(held, "holder"));
+    if (!l->complained)
+        ingress_report(l->ingress, s, "PortUnavailable", text);
+    l->complained = true;
 }
 
 static void report_bind_error(struct listener *l, const struct imsg_in *m)
@@ -253,6 +272,7 @@ static bool configure(struct listener *l)
         return false;
     l->owner_name = arena_strdup(&l->settings, l->owner->name);
     l->owner_order = arena_strdup(&l->settings, l->owner->order);
+    report_holder(l, l->owner);
     l->owner = NULL;
     l->metrics = json_path_bool(l->port_config, "metrics", false);
     l->log = json_path_bool(l->port_config, "log", false);

@@ -13,6 +13,7 @@
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "kube/client/controller.h"
+#include "kube/machine_api/port_conflicts.h"
 #include "lib/ipc/disable.h"
 #include "lib/ipc/route_feed.h"
 #include "node/service_proxy/capacity.h"
@@ -20,7 +21,7 @@
 #include "node/service_proxy/health.h"
 #include "node/service_proxy/load_balancers.h"
 #include "node/service_proxy/metrics.h"
-#include "node/service_proxy/node_balancers.h"
+#include "node/service_proxy/port_claims.h"
 #include "node/service_proxy/table.h"
 
 enum {
@@ -51,7 +52,7 @@ struct proxy {
     struct map gathered;     /* those of them that become stale when `gather` fires */
     struct capacity capacity;
     struct balancers balancers;
-    struct node_balancers *node_balancers;
+    struct port_claims *port_claims;
     struct proxy_health health;
     struct proxy_metrics metrics;
     bool host_ports_known;
@@ -111,7 +112,8 @@ static void mark_stale(void *ctx, const char *key)
 
 static void read_again(void *ctx, const char *key)
 {
-    mark_stale(ctx, key);
+    if (key)
+        mark_stale(ctx, key);
     schedule(ctx);
 }
 
@@ -236,6 +238,14 @@ static void warn_service(struct proxy *p, const char *key, const char *message)
         p->o.service_rejected(p->o.ctx, service, message);
 }
 
+static void warn_lost(struct proxy *p, const char *key, struct str node_ports)
+{
+    char message[MESSAGE_BYTES];
+    str_shorten_format(message, sizeof message, "The node port " STR_FMT " " PORT_CONFLICT_EVENT,
+                       STR_ARG(node_ports), p->o.node_name);
+    warn_service(p, key, message);
+}
+
 /* Its former rules do not stay: they would lead to whoever gets the addresses of its pods. */
 static void leave_out(void *ctx, const char *key)
 {
@@ -286,8 +296,9 @@ static int read_service(struct proxy *p, struct str owner)
     const size_t count = buf_len(&slices.trees) / sizeof(void *);
     if (count <= MANY_SLICES || map_set(&p->large, owner, p, NULL) < 0)
         map_remove(&p->large, owner);
-    const struct json *balanced = disable_has(p->o.disabled, PART_LOAD_BALANCERS) ? NULL : service;
-    int rc = a.failed || slices.trees.failed ? -E_NOMEM : node_balancers_set(p->node_balancers, owner, balanced, &in);
+    int rc = a.failed || slices.trees.failed ? -E_NOMEM : port_claims_set_service(p->port_claims, owner, service, &in);
+    if (rc == 0 && in.lost_node_ports.n)
+        warn_lost(p, key, in.lost_node_ports);
     if (rc == 0)
         rc = table_add(&in, service, trees, count);
     rc = reserve_entries(p, key, &in, rc);
@@ -324,6 +335,26 @@ static int read_stale(struct proxy *p)
         map_done(&p->stale, NULL);
         map_init(&p->stale);
     }
+    return rc;
+}
+
+static int read_changes(struct proxy *p)
+{
+    struct arena a CLEANUP_ARENA = {0};
+    struct table_input in = {.arena = &a};
+    bool changed = false;
+    arena_init(&a, TABLE_BYTES);
+    int rc = port_claims_begin(p->port_claims);
+    if (rc == 0 && has_service_rules(&p->o))
+        rc = read_stale(p);
+    if (rc == 0)
+        rc = port_claims_host_rules(p->port_claims, &in, &changed);
+    if (rc == 0 && changed) {
+        p->in_step &= !map_has(&p->rejected, STR(HOST_PORTS));
+        rc = frontends_set(&p->frontends, STR(HOST_PORTS), "", in.services, in.service_count);
+    }
+    if (rc == 0)
+        port_claims_end(p->port_claims);
     return rc;
 }
 
@@ -411,7 +442,7 @@ static void apply(void *ctx)
         return; /* synced, on_applied and proxy_set_host_ports come back here */
     arena_init(&a, TABLE_BYTES);
     proxy_metrics_begin(&p->metrics);
-    int rc = has_service_rules(&p->o) ? read_stale(p) : 0;
+    int rc = read_changes(p);
     t.partial = p->in_step;
     t.dns = p->o.dns_addr;
     if (rc < 0 || (rc = frontends_take(&p->frontends, &a, &t)) < 0) {
@@ -457,23 +488,25 @@ void proxy_set_range(struct proxy *p, const struct net_prefix *range)
 
 void proxy_addresses_changed(struct proxy *p)
 {
-    node_balancers_addresses_changed(p->node_balancers);
+    port_claims_addresses_changed(p->port_claims);
+}
+
+void proxy_shut_down(struct proxy *p)
+{
+    port_claims_shut_down(p->port_claims);
 }
 
 int proxy_set_host_ports(struct proxy *p, const struct rules_host_port *ports, size_t count)
 {
-    struct arena a CLEANUP_ARENA = {0};
-    struct table_input in = {.arena = &a};
-    int rc = node_balancers_set_host_ports(p->node_balancers, ports, count);
-    arena_init(&a, TABLE_BYTES);
-    for (size_t i = 0; i < count && rc == 0; i++)
-        rc = table_add_host_port(&in, &ports[i]);
-    if (rc == 0)
-        rc = frontends_set(&p->frontends, STR(HOST_PORTS), "", in.services, in.service_count);
+    const int rc = port_claims_set_host_ports(p->port_claims, ports, count);
     p->host_ports_known = rc == 0;
-    p->in_step &= !map_has(&p->rejected, STR(HOST_PORTS));
     schedule(p);
     return rc;
+}
+
+int proxy_set_ingress_ports(struct proxy *p, const struct json *ports)
+{
+    return port_claims_set_ingress(p->port_claims, ports);
 }
 
 int proxy_new(const struct proxy_options *o, struct proxy **ret_proxy)
@@ -497,7 +530,7 @@ int proxy_new(const struct proxy_options *o, struct proxy **ret_proxy)
     loop_timer_init(&p->retry, on_retry, p);
     loop_timer_init(&p->gather, on_gathered, p);
     p->retry_ms = RETRY_MS;
-    int rc = node_balancers_new(&p->o, read_again, p, &p->node_balancers);
+    int rc = port_claims_new(&p->o, read_again, p, &p->port_claims);
     if (rc == 0 && (has_service_rules(o) || !disable_has(o->disabled, PART_INGRESS)))
         rc = cache_new(o->client, "/apis/discovery.k8s.io/v1/endpointslices", NULL, NULL, &p->slices);
     if (rc == 0 && p->slices)
@@ -537,7 +570,7 @@ void proxy_free(struct proxy *p)
         cache_unlisten(p->self_listener);
     cache_free(p->slices);
     balancers_done(&p->balancers);
-    node_balancers_free(p->node_balancers);
+    port_claims_free(p->port_claims);
     proxy_health_done(&p->health);
     frontends_done(&p->frontends);
     capacity_done(&p->capacity);

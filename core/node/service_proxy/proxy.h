@@ -7,6 +7,8 @@
 #ifndef PROXY_PROXY_H
 #define PROXY_PROXY_H
 
+#include <sys/types.h>
+
 #include "kube/client/cache.h"
 #include "lib/port/net_prefix.h"
 #include "lib/port/rules.h"
@@ -37,6 +39,16 @@ struct proxy_options {
     int (*listeners)(void (*found)(void *ctx, enum rules_protocol protocol, const struct net_addr *at), void *ctx,
                      struct err *err);
     bool appliance;
+    struct { /* optional: for the record of port_claims.h, with the functions of lib/port/file.h */
+        int dir_fd;
+        int (*read)(int at_fd, const char *path, char *buffer, size_t size, size_t *ret_n, struct err *err);
+        int (*write)(int at_fd, const char *path, struct str content, mode_t mode, struct err *err);
+        bool ran_before; /* this is not the node's first start */
+    } data;
+    struct { /* optional; proxy_set_ingress_ports must then follow */
+        void (*holders)(void *ctx, struct str text); /* for ingress_feed_set_holders */
+        void *ctx;
+    } ingress;
     struct client_pool_reporter reporter; /* of capacity.h */
     struct route_feed *routes; /* NULL: this node has no BGP */
     const char *node_name;
@@ -46,6 +58,8 @@ struct proxy_options {
      * pod. Again at each retry. */
     void (*service_rejected)(void *ctx, const struct object *service, const char *message);
     void (*host_port_rejected)(void *ctx, const struct net_addr *pod, const char *message);
+    /* Optional: as hostports_describe_pod. */
+    int64_t (*describe_pod)(void *ctx, const struct net_addr *pod, char *name, size_t size);
     void *ctx;
 };
 
@@ -59,8 +73,11 @@ void proxy_resync(struct proxy *p);
 /* The same after another program has changed the kernel's rules. */
 void proxy_restore(struct proxy *p);
 void proxy_addresses_changed(struct proxy *p); /* those of proxy_options.machine */
+void proxy_shut_down(struct proxy *p); /* pods and programs that stop from now on keep their ports */
 /* The ports of the node that lead to pods, all of them, copied. No rules are made before this was called. */
 int proxy_set_host_ports(struct proxy *p, const struct rules_host_port *ports, size_t count) MUST_CHECK;
+/* Those of the ingress proxy, as its feed reports them. */
+int proxy_set_ingress_ports(struct proxy *p, const struct json *ports) MUST_CHECK;
 /* The node's pods have addresses of this range (one a family), and the runtime has made its network anew. */
 void proxy_set_range(struct proxy *p, const struct net_prefix *range);
 

@@ -28,7 +28,7 @@ struct context {
     const struct json *service, *port;
     struct backend_index backends;
     struct buf vips; /* struct vip */
-    struct map at_node_ports;
+    struct map at_node_ports, lost_node_ports;
     struct rules_items sources[2]; /* IPv4, IPv6 */
     struct map counted;            /* the addresses of the lists that count as entries */
 };
@@ -212,6 +212,8 @@ static int read_vips(struct context *c)
                 true);
     for (j = json_first(json_get(spec, "externalIPs")); j; j = j->next)
         add_vip(c, json_str(j), REACH_OUTSIDE, false);
+    if (port_list_index(c->in->lost_node_ports, &c->lost_node_ports) < 0)
+        return -E_NOMEM;
     return c->vips.failed ? -E_NOMEM : port_list_index(c->in->at_node.ports, &c->at_node_ports);
 }
 
@@ -220,7 +222,9 @@ static int add_node_port(struct context *c, uint8_t family)
 {
     const struct net_addr any = {.family = family, .port = (uint16_t)json_path_i64(c->port, "nodePort", 0)};
     struct net_addr own = c->in->node.addrs[family == 6];
-    if (!any.port || c->in->only_at_node || !table_has_family(c->service, family))
+    char name[PORT_NAME_BYTES];
+    if (!any.port || c->in->only_at_node || !table_has_family(c->service, family) ||
+        map_has(&c->lost_node_ports, str_of(port_name(json_path_cstr(c->port, "protocol"), any.port, name))))
         return 0;
     own.port = any.port;
     int rc = add_rule(c, &any, true, REACH_OUTSIDE);
@@ -291,6 +295,7 @@ int table_add(struct table_input *in, const struct json *service, const struct j
         rc = add_ports(&c);
     backend_index_done(&c.backends);
     map_done(&c.at_node_ports, NULL);
+    map_done(&c.lost_node_ports, NULL);
     map_done(&c.counted, NULL);
     buf_done(&c.vips);
     return rc;

@@ -28,6 +28,7 @@ struct table_input {
         size_t addr_count;
         struct str ports; /* a port list of client/node_balancer.h */
     } at_node;
+    struct str lost_node_ports; /* likewise: those of the next Service that get no rules */
     struct net_addr dns_addr;
     bool dns_delegated; /* a result: kube-dns has endpoints of a user, and so has rules */
     size_t service_count, service_size, entries;

@@ -10,7 +10,7 @@ from typing import Any, Callable
 import hosts
 import pods
 from control import expect
-from faults import DUAL_STACK, UDP, VXLAN, firewall, roll_back, switch
+from faults import DUAL_STACK, INGRESS, UDP, VXLAN, firewall, roll_back, switch
 from hosts import OUTSIDE
 from observed import PATIENCE, POLL_SECONDS, Case, Observed
 from waiting import until
@@ -74,6 +74,21 @@ def behind_nat(h: Observed) -> None:
     h.on(OUTSIDE, "ip link set n2 nomaster; ip addr add 10.93.0.1/24 dev n2; sysctl -w net.ipv4.ip_forward=1;"
                   "nft 'table ip nat { chain out { type nat hook postrouting priority 100; iifname n2 masquerade; }; }';"
          + firewall("forward", "oifname n2 ct state new drop"))
+
+
+def is_no_dns_endpoint(h: Observed) -> None:
+    until(lambda: {e["nodeName"]: e["conditions"]["ready"] for s in h.api().list("endpointslices", "kube-system") for e in s["endpoints"]},
+          lambda ready: ready == {"node1": True, "node2": False}, what="the endpoints of kube-dns")
+
+
+def share_port_numbers(h: Observed) -> None:
+    """By protocol, and among Ingresses."""
+    ports = [{"containerPort": 8080, "hostPort": 80, "protocol": "UDP"}]
+    pods.apply(h, INGRESS, {**INGRESS, "metadata": {"name": "other"}}, pods.pod("mapped", container={"ports": ports}, nodeName="node1"),
+               pods.thing("Service", "web", spec={"type": "LoadBalancer", "ports": [{"port": 81}]}))
+    pods.wait_ready(h, "mapped")
+    h.observe(10)
+    expect("port" not in h.health()[1].replace("report", ""), h.health()[1])
 
 
 def foreign_peer(h: Observed) -> None:
@@ -180,8 +195,9 @@ HARMLESS = [
     state("a network that drops ping", lambda h: h.on(OUTSIDE, switch("icmp type echo-request drop"))),
     state("a network that loses one packet in twenty", lambda h: h.on(OUTSIDE, switch("numgen inc mod 20 == 0 drop"))),
     state("a new Docker network", lambda h: h.on("node2", "ip link add docker0 up type bridge; ip addr add 172.17.0.1/16 dev docker0")),
+    Case("ports that do not conflict raise no alarm", share_port_numbers, nodes=1),
     state("a cordoned node", lambda h: h.api().patch("node", "node2", {"spec": {"unschedulable": True}})),
-    state("a worker behind NAT", seconds=SILENT_PEER_SECONDS, prepare=behind_nat, paths=("dns", "api")),
+    state("a worker behind NAT", is_no_dns_endpoint, SILENT_PEER_SECONDS, prepare=behind_nat, paths=("dns", "api")),
     state("a peer with the last release", older_peer, SILENT_PEER_SECONDS),
     Case("a peer without checks raises no alarm", foreign_peer, nodes=1),
     state("the path to a node that is off", power_off, SILENT_PEER_SECONDS, "node2 is not Ready"),

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # binary: shipped
-"""Health agrees with what pods experience, in each case of faults.py, disk_faults.py and harmless.py. Each case has a cluster in
+"""Health agrees with what pods experience, in each case of faults.py, disk_faults.py, port_faults.py and harmless.py. Each has a cluster in
 a process and in namespaces of its own. They start one after the other, and wait side by side. Needs root.
 
     health_test.py [WORDS...]    the cases whose name has any of them; by default a sample, or all with EXHAUSTIVE=1"""
@@ -22,6 +22,7 @@ from disk_faults import DISK_FAULTS  # noqa: E402
 from faults import FAULTS  # noqa: E402
 from harmless import HARMLESS  # noqa: E402
 from observed import Case, Observed  # noqa: E402
+from port_faults import PORT_FAULTS  # noqa: E402
 
 CLONE_NEWNS, CLONE_NEWNET = 0x20000, 0x40000000
 
@@ -51,7 +52,7 @@ def main() -> int:
     fork, processes = multiprocessing.get_context("fork"), []
     with tempfile.NamedTemporaryFile(suffix=".tar") as image:
         subprocess.run(["tar", "-C", images / "busybox", "-cf", image.name, "."], check=True)
-        for case in filter(is_selected, HARMLESS + FAULTS + DISK_FAULTS):
+        for case in filter(is_selected, HARMLESS + FAULTS + DISK_FAULTS + PORT_FAULTS):
             booted = fork.Event()
             processes.append(fork.Process(target=run_case, args=(case, image.name, booted)))
             processes[-1].start()

@@ -414,6 +414,17 @@ def another_load_balancer_can_provide_the_address(c: Bed) -> None:
     becomes(lambda: (condition(c, "clouded", "Programmed"), addresses(c, "clouded")), ("True", ["lb.test"]))
 
 
+def a_listener_whose_port_is_taken_says_so(c: Bed) -> None:
+    def status() -> tuple[str, str, int]:
+        found = c.call("GET", "Gateway", "late")["status"]
+        return said(found["listeners"][0])["Accepted"], said(found)["Programmed"], len(found.get("addresses", []))
+    with socket.create_server(("", 8097)):
+        gateway(c, "late", {**WEB, "port": 8097})
+        becomes(status, ("PortUnavailable", "AddressNotAssigned", 0))
+    becomes(status, ("True", "True", 1))
+    c.call("DELETE", "Gateway", "late")
+
+
 def a_status_that_others_have_filled_is_reported(c: Bed) -> None:
     gateway(c, "full", {**WEB, "hostname": "full"})
     route(c, "full", to("a"), at="full")
@@ -477,6 +488,7 @@ main(a_new_cluster_has_the_kinds_and_leaves_others_objects_alone,
      a_gateway_presents_its_certificate_to_backends,
      clients_need_a_certificate_whatever_name_they_connect_to,
      a_tls_listener_can_terminate,
+     a_listener_whose_port_is_taken_says_so,
      a_status_that_others_have_filled_is_reported,
      a_requested_address_must_be_nobody_elses,
      udp_routes_keep_a_flow_with_its_backend,

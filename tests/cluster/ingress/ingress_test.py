@@ -31,6 +31,7 @@ def a_taken_port_is_reported_and_served_once_it_is_free(c: Bed) -> None:
     with socket.create_server(("", 80)):
         c.ingress("first")
         c.told("first", "cannot listen on port 80", "in use")
+        becomes(lambda: c.call("GET", "Ingress", "first")["status"], {"loadBalancer": {}})
     becomes(lambda: who("first"), "a")
     becomes(lambda: c.call("GET", "Ingress", "first")["status"], {"loadBalancer": {"ingress": [{"ip": NODE}]}})
     same((who("foreign"), who("classless"), is_open(443)), (404, 404, False))

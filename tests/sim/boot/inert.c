@@ -65,6 +65,8 @@ INERT(identity_addresses_changed);
 INERT(certificate_report_start);
 INERT(certificate_report_update);
 INERT(certificate_report_done);
+INERT(nat_report_start);
+INERT(nat_report_done);
 INERT(offline_open);
 INERT(proxy_new);
 INERT(proxy_slices);

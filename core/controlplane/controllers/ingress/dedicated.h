@@ -28,8 +28,10 @@ enum placement gateway_placement(const struct json *gateway); /* as its status r
 void gateway_place(struct job *j); /* sets the job's requests and scope, and records it */
 const char *listener_scope(struct job *j, const struct json *gateway, const struct json *listener);
 void ingress_class_job(struct job *j);
-/* Sets the job's scope from its class. Returns the status.loadBalancer that it has or had. */
+/* Sets the job's scope from its class. Returns the status.loadBalancer that it has at a dedicated
+ * address, or had without a class; else NULL. */
 struct json *ingress_place(struct job *j);
+struct json *ingress_at_nodes(struct job *j, const struct json *set); /* its status.loadBalancer */
 /* The scope that serves a host at the job's own dedicated address. */
 const char *dedicated_scope_at(struct job *j, int64_t port, const char *host);
 void dedicated_port(struct job *j, struct json *port); /* makes a new port of the set private */

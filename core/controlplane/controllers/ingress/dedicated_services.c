@@ -142,11 +142,12 @@ static bool has_family(const struct json *service, bool six)
 static void settle_slices(struct job *j, const struct json *service, const struct json *ports,
                           bool six)
 {
-    const struct routing_node *const *all =
-        json_count(ports) && has_family(service, six) ? nodes_all(j) : NULL;
+    const struct routing_node *const *all = json_count(ports) && has_family(service, six)
+                                                ? nodes_with_ports(j, json_get(j->set, "ports"))
+                                                : NULL;
     struct json *slices = json_new(j->a, JSON_ARRAY), *slice = NULL;
-    for (size_t i = 0; all && all[i] && all[i]->labelled == all[0]->labelled; i++) {
-        if (!all[i]->address[0] || !all[i]->internal[six].family)
+    for (size_t i = 0; all && all[i]; i++) {
+        if (!all[i]->internal[six].family)
             continue;
         if (!slice || json_count(json_get(slice, "endpoints")) == SLICE_ENDPOINTS)
             slice = json_append(j->a, slices,

@@ -251,6 +251,8 @@ static struct json *new_listener_status(struct job *j, const struct json *listen
     return status;
 }
 
+#define IN_USE "in use on every ingress node: see keelson health"
+
 struct listener_counts {
     uint32_t accepted, programmed;
 };
@@ -282,9 +284,15 @@ static void add_listener(struct job *j, const struct json *listener, struct list
         references = (struct verdict){
             "InvalidRouteKinds",
             "allowedRoutes names a kind that the listener's protocol does not support"};
-    condition_put(j, status, "Accepted", accepted);
+    /* It still counts as valid, so that it is served as soon as the port is free. */
+    const bool taken =
+        !why && !j->requests && nodes_all_lack_port(j, json_path_i64(listener, "port", 0));
+    const struct verdict unavailable = {"PortUnavailable", "The port is " IN_USE};
+    condition_put(j, status, "Accepted", taken ? unavailable : accepted);
     condition_put(j, status, "ResolvedRefs", references);
-    condition_put(j, status, "Programmed", (struct verdict){why ? "Invalid" : NULL, why});
+    condition_put(j, status, "Programmed",
+                  taken ? (struct verdict){"Pending", unavailable.message}
+                        : (struct verdict){why ? "Invalid" : NULL, why});
     gateway_condition_set(j, status, "Conflicted", conflict.reason,
                           conflict.reason ? conflict.reason : "NoConflicts", conflict.message);
     counts->accepted += !accepted.reason;
@@ -298,7 +306,7 @@ static struct verdict add_addresses(struct job *j)
     struct verdict v = {0};
     if (j->requests)
         v = requests_granted(j, j->object, j->requests, addresses);
-    JSON_EACH (ip, j->requests ? NULL : nodes_addresses(j))
+    JSON_EACH (ip, j->requests ? NULL : nodes_addresses_with_ports(j, json_get(j->set, "ports")))
         job_copy(j, json_append(j->a, addresses, json_new(j->a, JSON_OBJECT)), "ip", ip);
     JSON_EACH (one, addresses) {
         if (json_count(json_get(j->status, "addresses")) == STATUS_ADDRESSES)
@@ -309,9 +317,13 @@ static struct verdict add_addresses(struct job *j)
     }
     if (cstr_eq(v.reason, "Pending"))
         v.reason = "AddressNotAssigned";
-    return v.reason || json_count(nodes_addresses(j))
-               ? v
-               : (struct verdict){"AddressNotAssigned", "No ingress node is ready"};
+    if (v.reason)
+        return v;
+    if (!json_count(nodes_addresses(j)))
+        return (struct verdict){"AddressNotAssigned", "No ingress node is ready"};
+    if (!json_count(nodes_addresses_with_ports(j, json_get(j->set, "ports"))))
+        return (struct verdict){"AddressNotAssigned", "Its ports are " IN_USE};
+    return v;
 }
 
 void gateway_job(struct job *j)

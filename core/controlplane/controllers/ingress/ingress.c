@@ -390,7 +390,8 @@ void ingress_job(struct job *j)
     struct json *balancer = ingress_place(j);
     if (j->class) {
         compile(j);
-        json_set(j->a, j->status, "loadBalancer", balancer);
+        json_set(j->a, j->status, "loadBalancer",
+                 j->scope ? balancer : ingress_at_nodes(j, j->set));
     } else if (json_equal(balancer, json_get(j->status, "loadBalancer"))) {
         json_set(j->a, j->status, "loadBalancer", json_new(j->a, JSON_OBJECT));
     }

@@ -3,15 +3,19 @@
 #include <stdlib.h>
 
 #include "controlplane/controllers/ingress/routing.h"
+#include "kube/machine_api/node_balancer.h"
+#include "kube/machine_api/port_conflicts.h"
+#include "lib/base/limits.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/condition.h"
 #include "lib/release/format_gate.h"
 #include "lib/release/version.h"
 
-#define LABEL     "node-role.kubernetes.io/ingress"
-#define OLD_NODES "old nodes" /* what depends on whether there are any */
-#define RBAC      "rbac.authorization.k8s.io"
-#define ROLE      "\"metadata\":{\"name\":\"" ROUTE_SET_SERVICE "\"},\"apiVersion\":\"" RBAC "/v1\""
+#define LABEL      "node-role.kubernetes.io/ingress"
+#define OLD_NODES  "old nodes"  /* what depends on whether there are any */
+#define LOST_PORTS "lost ports" /* what depends on whether any node has some */
+#define RBAC       "rbac.authorization.k8s.io"
+#define ROLE       "\"metadata\":{\"name\":\"" ROUTE_SET_SERVICE "\"},\"apiVersion\":\"" RBAC "/v1\""
 enum { ADDRESSES = 16 }; /* Gateway API's bound */
 
 static struct str address_of(const struct json *node, const char *type)
@@ -62,9 +66,42 @@ bool nodes_are_upgraded(struct job *j)
     return nodes_addresses(j) && !j->routing->old_nodes;
 }
 
+/* Without memory, the node is listed for some ports that it lacks. */
+static void read_lost_ports(const struct json *node, struct routing_node *n)
+{
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    (void)!port_list_index(json_path_str(port_conflicts_get(&a, node), "ingress"), &n->lost_ports);
+}
+
+static bool same_ports(const struct map *a, const struct map *b)
+{
+    struct map_iter it;
+    struct str name;
+    void *unused;
+    for (map_iter_init(a, &it); map_iter_next(a, &it, &name, &unused);)
+        if (!map_has(b, name))
+            return false;
+    return a->count == b->count;
+}
+
+static void node_free(void *value)
+{
+    struct routing_node *n = value;
+    if (n)
+        map_done(&n->lost_ports, NULL);
+    mem_free(n);
+}
+
+void nodes_done(struct routing *r)
+{
+    map_done(&r->nodes, node_free);
+}
+
 static bool same_node(const struct routing_node *a, const struct routing_node *b)
 {
-    bool same = a->labelled == b->labelled && a->old == b->old && cstr_eq(a->address, b->address);
+    bool same = a->labelled == b->labelled && a->old == b->old && cstr_eq(a->address, b->address) &&
+                same_ports(&a->lost_ports, &b->lost_ports);
     for (int i = 0; i < 2; i++)
         same &= net_addr_same_ip(&a->internal[i], &b->internal[i]) &&
                 net_addr_same_ip(&a->external[i], &b->external[i]) &&
@@ -84,17 +121,26 @@ void nodes_changed(struct routing *r, const char *name, const struct json *node)
         net_addr_format(&addr, false, now.address);
     read_addresses(node, &now);
     now.old = is_old(node);
-    if (node && before && same_node(before, &now))
+    read_lost_ports(node, &now);
+    if (node && before && same_node(before, &now)) {
+        map_done(&now.lost_ports, NULL);
         return;
+    }
     routing_wake(r, ROUTING_EACH_NODE);
     const bool had_old = r->old_nodes > 0;
     r->old_nodes -= before && before->old;
-    mem_free(map_remove(&r->nodes, str_of(name)));
+    r->losing_nodes -= before && before->lost_ports.count;
+    node_free(map_remove(&r->nodes, str_of(name)));
     struct routing_node *kept = node ? mem_dup(&now, sizeof now) : NULL;
-    if (kept && map_set(&r->nodes, str_of(name), kept, NULL) < 0)
+    if (!kept || map_set(&r->nodes, str_of(name), kept, NULL) < 0) {
+        map_done(&now.lost_ports, NULL);
         mem_free(kept);
-    else if (kept)
+    } else {
         r->old_nodes += now.old;
+        r->losing_nodes += now.lost_ports.count > 0;
+    }
+    if (r->losing_nodes)
+        routing_wake(r, LOST_PORTS);
     if (had_old != (r->old_nodes > 0))
         routing_wake(r, OLD_NODES);
     controller_enqueue(r->unit.controller, ROUTING_NODES);
@@ -161,6 +207,73 @@ const struct json *nodes_addresses(struct job *j)
     controller_enqueue(j->routing->unit.controller, ROUTING_NODES);
     return NULL;
 }
+
+/* ---- nodes that lack ports ---- */
+
+struct served {
+    bool all, any;
+};
+
+static struct served ports_served(const struct routing_node *n, const struct json *ports)
+{
+    struct served s = {.all = true};
+    char name[PORT_NAME_BYTES];
+    JSON_EACH (port, ports) {
+        if (json_path_bool(port, "metrics", false))
+            continue;
+        port_name(json_path_bool(port, "udp", false) ? "UDP" : "TCP",
+                  json_path_i64(port, "port", 0), name);
+        const bool lost = map_has(&n->lost_ports, str_of(name));
+        s.all &= !lost;
+        s.any |= !lost;
+    }
+    return s;
+}
+
+const struct routing_node *const *nodes_with_ports(struct job *j, const struct json *ports)
+{
+    const struct routing_node *const *all = nodes_all(j);
+    const struct routing_node **found =
+        all ? arena_zalloc(j->a, (j->routing->nodes.count + 1) * sizeof(void *)) : NULL;
+    size_t count = 0;
+    for (int any = 0; found && any < 2 && !count; any++)
+        for (size_t i = 0; all[i] && all[i]->labelled == all[0]->labelled; i++) {
+            const struct served s = ports_served(all[i], ports);
+            if (all[i]->address[0] && (any ? s.any : s.all))
+                found[count++] = all[i];
+        }
+    return found;
+}
+
+/* While no node lacks a port, a job neither reads each node nor depends on it. */
+static bool any_lacks_ports(struct job *j)
+{
+    if (!j->routing->losing_nodes)
+        job_depend(j, LOST_PORTS);
+    return j->routing->losing_nodes;
+}
+
+const struct json *nodes_addresses_with_ports(struct job *j, const struct json *ports)
+{
+    if (!any_lacks_ports(j))
+        return nodes_addresses(j);
+    struct json *addresses = json_new(j->a, JSON_ARRAY);
+    for (const struct routing_node *const *n = nodes_with_ports(j, ports);
+         n && *n && json_count(addresses) < ADDRESSES; n++)
+        json_append(j->a, addresses, json_new_cstr(j->a, (*n)->address));
+    return addresses;
+}
+
+bool nodes_all_lack_port(struct job *j, int64_t port)
+{
+    if (!any_lacks_ports(j) || !json_count(nodes_addresses(j)))
+        return false;
+    struct json *ports = json_new(j->a, JSON_ARRAY);
+    json_set_i64(j->a, json_append(j->a, ports, json_new(j->a, JSON_OBJECT)), "port", port);
+    return !json_count(nodes_addresses_with_ports(j, ports));
+}
+
+/* ---- who may read the sets ---- */
 
 static void apply(struct job *j, const char *resource, const struct json *object)
 {

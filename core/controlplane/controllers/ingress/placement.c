@@ -264,17 +264,24 @@ void ingress_class_job(struct job *j)
         job_problem(j, v.message);
 }
 
+struct json *ingress_at_nodes(struct job *j, const struct json *set)
+{
+    struct json *balancer = json_new(j->a, JSON_OBJECT);
+    JSON_EACH (address, nodes_addresses_with_ports(j, json_get(set, "ports")))
+        job_copy(j, job_append(j, balancer, "ingress"), "ip", address);
+    return balancer;
+}
+
 struct json *ingress_place(struct job *j)
 {
     const struct json *former = j->class ? NULL : json_get(stored_set(j), "loadBalancer");
     struct json *balancer = json_new(j->a, JSON_OBJECT), *addresses = json_new(j->a, JSON_ARRAY);
     if (former)
         return json_clone(j->a, former);
-    if (!class_is_dedicated(j->class)) {
-        JSON_EACH (address, nodes_addresses(j))
-            job_copy(j, job_append(j, balancer, "ingress"), "ip", address);
-        return balancer;
-    }
+    if (!j->class)
+        return ingress_at_nodes(j, stored_set(j));
+    if (!class_is_dedicated(j->class))
+        return NULL;
     j->scope = scope_of(j, j->class, "");
     requests_granted(j, j->class, requests_of(j, j->class), addresses);
     if (json_count(addresses))

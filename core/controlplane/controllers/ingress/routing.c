@@ -322,7 +322,7 @@ static void done(struct ctl_unit *unit)
     map_done(&r->read, mem_free);
     map_done(&r->told, NULL);
     map_done(&r->holders, mem_free);
-    map_done(&r->nodes, mem_free);
+    nodes_done(r);
     mem_free(r->addresses);
 }
 

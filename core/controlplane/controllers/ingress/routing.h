@@ -72,13 +72,13 @@ struct routing {
     struct map readers; /* what -> struct map of keys */
     struct map read;    /* key -> what, each terminated, then an empty one */
     struct map told;
-    struct map holders;       /* claims.c's */
-    struct map nodes;         /* nodes.c's */
-    char *addresses;          /* of those that serve, as JSON; NULL: not known yet */
-    struct map renewals;      /* renewals.c's */
-    size_t old_nodes;         /* nodes.c's */
-    struct share_pool orders; /* in progress, by namespace */
-    bool indexes_addresses;   /* of Services; see address_requests.c */
+    struct map holders;             /* claims.c's */
+    struct map nodes;               /* nodes.c's */
+    char *addresses;                /* of those that serve, as JSON; NULL: not known yet */
+    struct map renewals;            /* renewals.c's */
+    size_t old_nodes, losing_nodes; /* nodes.c's */
+    struct share_pool orders;       /* in progress, by namespace */
+    bool indexes_addresses;         /* of Services; see address_requests.c */
 };
 
 struct job {
@@ -183,6 +183,7 @@ struct routing_node {
     struct net_addr internal[2], external[2]; /* IPv4, IPv6; family 0: none */
     struct net_prefix pods[2];
     char name[256];
+    struct map lost_ports; /* names of those that its proxy does not serve */
 };
 
 /* All nodes, ending in NULL. Those serve that are labelled as the first is. NULL: the job waits. */
@@ -191,6 +192,12 @@ void nodes_changed(struct routing *r, const char *name, const struct json *node)
 bool nodes_are_upgraded(struct job *j); /* none is old, or may roll back */
 void nodes_job(struct job *j);
 const struct json *nodes_addresses(struct job *j);
+/* ports: of a set. Of the Ready nodes that serve, those that have all of these ports, or if there
+ * is none, those that have any. It ends in NULL. NULL: the job waits. */
+const struct routing_node *const *nodes_with_ports(struct job *j, const struct json *ports);
+const struct json *nodes_addresses_with_ports(struct job *j, const struct json *ports);
+bool nodes_all_lack_port(struct job *j, int64_t port); /* a TCP port; false without nodes */
+void nodes_done(struct routing *r);
 
 /* ---- common.c ---- */
 struct verdict { /* of a condition; reason NULL: all is well */

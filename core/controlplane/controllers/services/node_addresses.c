@@ -239,7 +239,8 @@ static struct json *ports_of_node(struct listing *l, const struct json *node)
             json_set_cstr(a, entry, "error", PORT_ERROR);
         if (conflict && ++l->conflicting <= EXPLAINED_MAX)
             buf_printf(&l->problems,
-                       "Port %s is in use on node %s, by the ingress, a hostPort or the host. ",
+                       "Port %s is in use on node %s, by the ingress, a node port, a hostPort or "
+                       "the host. ",
                        name, json_path_cstr(node, "metadata.name"));
         any_open |= reserved && !conflict;
     }
@@ -336,7 +337,9 @@ static void assign(struct listing *l, enum cluster_switch mode)
     else if (l->reserved.n)
         add_all_nodes(l, mode == SWITCH_ALWAYS ? ANY_NODE : OWN_NODE);
     const bool conflict = buf_len(&l->problems);
-    const char *reason = conflict ? "PortConflict" : l->serving ? "AddressAssigned" : "NoAddress";
+    const char *reason = conflict     ? NODE_PORT_CONFLICT_REASON
+                         : l->serving ? "AddressAssigned"
+                                      : "NoAddress";
     const char *message = summary(l);
     if (j->a->failed)
         return;

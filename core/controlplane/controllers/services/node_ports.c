@@ -94,7 +94,7 @@ static const char *reserve(struct balancer_job *j, struct json_index *promises, 
     for (size_t i = 0; i < sizeof system_ports / sizeof system_ports[0]; i++)
         if (cstr_eq(name, system_ports[i].name))
             return arena_printf(j->a, "is reserved for %s", system_ports[i].user);
-    if ((other = other_user(j, LB_HAS_NODEPORT, name, false)))
+    if (!keeping && (other = other_user(j, LB_HAS_NODEPORT, name, false)))
         return arena_printf(j->a, "is a node port of Service %s/%s", other->namespace, other->name);
     if ((other = other_user(j, LB_HAS_PORT, name, keeping)))
         return arena_printf(j->a, "is in use by Service %s/%s", other->namespace, other->name);

@@ -1,7 +1,10 @@
 /* See hostports.h. */
 #include "node/kubelet/network/hostports.h"
 
+#include "lib/base/limits.h"
 #include "lib/base/log.h"
+#include "lib/base/str_buffer.h"
+#include "lib/codec/time.h"
 #include "node/kubelet/containers/container.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/network/network.h"
@@ -98,9 +101,8 @@ void hostports_forget(struct pod *p)
     hostports_pod_free(p);
 }
 
-void node_host_port_rejected(void *node, const struct net_addr *pod, const char *message)
+static struct pod *pod_at(const struct node *n, const struct net_addr *pod)
 {
-    struct node *n = node;
     struct map_iter it;
     void *value;
     for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);) {
@@ -109,8 +111,27 @@ void node_host_port_rejected(void *node, const struct net_addr *pod, const char 
         while (i < count_of(p) && !net_addr_same_ip(&p->host_ports->at[i].to, pod))
             i++;
         if (i < count_of(p))
-            events_pod(p, NULL, "Warning", "FailedHostPort", "%s", message);
+            return p;
     }
+    return NULL;
+}
+
+void node_host_port_rejected(void *node, const struct net_addr *pod, const char *message)
+{
+    struct pod *p = pod_at(node, pod);
+    if (p)
+        events_pod(p, NULL, "Warning", "FailedHostPort", "%s", message);
+}
+
+int64_t hostports_describe_pod(void *node, const struct net_addr *pod, char *name, size_t size)
+{
+    const struct pod *p = pod_at(node, pod);
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    if (!p)
+        return INT64_MAX;
+    str_shorten_format(name, size, "pod %s/%s", p->namespace, p->name);
+    return time_text_ms(json_path_str(pod_tree(p, &a), "metadata.creationTimestamp"), INT64_MAX);
 }
 
 /* ---- telling ---- */
