@@ -145,6 +145,11 @@ def obtain(wanted: Input) -> Input:
     return wanted._replace(sha1=digest(path, "sha1"))
 
 
+def obtain_source(files: list[Input]) -> list[Input]:
+    """Upstream's tarball and Debian's."""
+    return [obtain(tarball(files, kind)) for kind in ("orig", "debian")]
+
+
 def download(wanted: Input, path: Path) -> None:
     CACHE.mkdir(parents=True, exist_ok=True)
     tried = ""

@@ -56,6 +56,7 @@ class World:
         shutil.copytree(TOP / "image", directory / "image")
         self.lock.write_text("# a comment\n")
         (directory / "image/tools.lock").write_text("")
+        (directory / "image/fixes.lock").write_text("")
         (directory / "apt.conf").write_text('Dir::Etc::parts "/dev/null";\nDir::Etc::main "/dev/null";\n')
         server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(QuietHandler, directory=str(directory / "www")))
         threading.Thread(target=server.serve_forever, daemon=True).start()
@@ -75,22 +76,25 @@ class World:
         for name, data in {**files, "InRelease": self.gpg("--clearsign", data=release.encode())}.items():
             write(self.mirror / "dists" / suite / name, data)
 
-    def publish(self, version: str) -> None:
-        """The pool drops the previous version; the snapshot archive and the directory `kept` do not."""
+    def publish(self, version: str, suite: str = "trixie", changelog: str = "", news: str = "") -> None:
+        """The pool drops the suite's previous version; the snapshot archive and the directory `kept` do not.
+        changelog is Debian's, and news upstream's."""
+        pool = f"{POOL}/{suite}"
         upstream, deb = version.partition("-")[0], f"demo_{version}_all.deb"
         patch = f"--- a/version\n+++ b/version\n@@ -1 +1 @@\n-{upstream}\n+{version}\n"
-        files = {f"demo_{upstream}.orig.tar.xz": tarball({"demo/version": upstream + "\n"}),
-                 f"demo_{version}.debian.tar.xz": tarball({"debian/patches/series": "# fixes\nfix\n", "debian/patches/fix": patch})}
+        files = {f"demo_{upstream}.orig.tar.xz": tarball({"demo/version": upstream + "\n", "demo/NEWS.md": news}),
+                 f"demo_{version}.debian.tar.xz": tarball({"debian/patches/series": "# fixes\nfix\n", "debian/patches/fix": patch,
+                                                           "debian/changelog": changelog})}
         control = f"Package: demo\nVersion: {version}\nArchitecture: all\nMaintainer: a <a@example.net>\nDescription: demo\n"
         write(self.dir / "package/DEBIAN/control", control.encode())
         subprocess.run(["dpkg-deb", "-Znone", "-b", self.dir / "package", self.dir / deb], check=True, capture_output=True)
         built = (self.dir / deb).read_bytes()
-        self.write_suite("trixie", f"{control}Binary: demo\nDirectory: {POOL}\nChecksums-Sha256:\n{checksums(files)}",
-                         f"{control}Filename: {POOL}/{deb}\nSize: {len(built)}\nSHA256: {hashlib.sha256(built).hexdigest()}\n")
-        for stale in self.mirror / POOL, self.dir / "build":
+        self.write_suite(suite, f"{control}Binary: demo\nDirectory: {pool}\nChecksums-Sha256:\n{checksums(files)}",
+                         f"{control}Filename: {pool}/{deb}\nSize: {len(built)}\nSHA256: {hashlib.sha256(built).hexdigest()}\n")
+        for stale in self.mirror / pool, self.dir / "build":
             shutil.rmtree(stale, ignore_errors=True)
         for name, data in {**files, deb: built}.items():
-            for path in self.mirror / POOL / name, self.dir / "kept" / name, self.dir / "www/file" / hashlib.sha1(data).hexdigest():
+            for path in self.mirror / pool / name, self.dir / "kept" / name, self.dir / "www/file" / hashlib.sha1(data).hexdigest():
                 write(path, data)
 
     def publish_npm(self, version: str, text: str) -> None:
@@ -102,12 +106,16 @@ class World:
         write(self.dir / "www/widget", json.dumps(listing).encode())
         shutil.rmtree(self.dir / "npm-cache", ignore_errors=True)
 
-    def run(self, command: str, fails: bool = False, **variables: str) -> str:
-        """With nothing downloaded, as in a fresh clone."""
-        shutil.rmtree(self.dir / "build/deps/downloads", ignore_errors=True)
+    def environment(self, **variables: str) -> dict[str, str]:
         variables.update(MIRROR=f"{self.url}/debian", SECURITY_MIRROR=f"{self.url}/debian", KEYRING=f"{self.dir}/keyring.gpg")
         env = {"PATH": os.environ["PATH"], "APT_CONFIG": f"{self.dir}/apt.conf", **{f"KEELSON_{k}": v for k, v in variables.items()}}
         env.update(HOME=str(self.dir), npm_config_registry=self.url, npm_config_cache=f"{self.dir}/npm-cache", npm_config_noproxy="127.0.0.1")
+        return env
+
+    def run(self, command: str, fails: bool = False, **variables: str) -> str:
+        """With nothing downloaded, as in a fresh clone."""
+        shutil.rmtree(self.dir / "build/deps/downloads", ignore_errors=True)
+        env = self.environment(**variables)
         result = subprocess.run(f"image/{'toolchain' if command.startswith('ui ') else 'inputs'}/{command}".split(), cwd=self.dir, env=env, capture_output=True, text=True)
         assert bool(result.returncode) == fails and "Traceback" not in result.stderr, f"{command}: {result.stderr}"
         return result.stdout + result.stderr
@@ -163,9 +171,55 @@ def an_altered_npm_package_is_never_used(w: World) -> None:
     assert "original" in w.run("ui licenses", SOURCES="kept")
 
 
+OLD, NEW, NEWER = "CVE-2026-1000", "CVE-2026-2000", "CVE-2026-3000"
+
+
+def sid_is_pinned_only_for_fixes_that_stable_lacks(w: World) -> None:
+    w.publish("3.6.6-1", changelog=OLD)
+    w.publish("3.6.7-1", "sid", news=OLD)
+    assert "2-1 -> 3.6.6-1\n" in w.run("update-lock demo")
+    w.publish("4.0.0-1", "sid", changelog=f"{OLD} {NEW}")
+    said = w.run("update-lock demo")
+    assert "deps.lock is unchanged" in said and "another series" in said and NEW in said, said
+    w.publish("3.6.7-2", "sid", changelog=OLD, news=NEW)
+    said = w.run("update-lock demo")
+    assert "3.6.6-1 -> 3.6.7-2" in said and f"from sid, because stable lacks {NEW}\n" in said, said
+    assert "deps.lock is unchanged" in w.run("update-lock demo")
+    assert not w.fetches("3.6.7-2", RECORD="sid.lock")
+
+
+def a_clone_builds_when_sid_has_moved_on(w: World) -> None:
+    w.publish("3.6.8-1", "sid", changelog=f"{OLD} {NEW} {NEWER}")
+    said = w.fetches("3.6.8-1")
+    assert "warning: using demo 3.6.8-1" in said and "lacks" not in said, said
+    assert "cannot get demo_3.6.7.orig" in w.run("fetch demo", fails=True, LOCK="sid.lock")
+    w.fetches("3.6.7-2", SOURCES="kept")
+
+
+def missing_fixes_are_named_and_stop_a_release(w: World) -> None:
+    w.publish("4.0.0-1", "sid", changelog=f"{OLD} {NEW} {NEWER}")
+    assert f"warning: using demo 3.6.6-1, which lacks the security fixes {NEW}" in w.fetches("3.6.6-1")
+    assert NEW in w.run("fetch demo", fails=True, RECORD="new.lock")
+    pinned = w.lock.read_text()
+    assert NEW in w.run("update-lock demo", fails=True)
+    w.run("update-lock demo", SOURCES="kept")
+    assert w.lock.read_text() == pinned
+
+
+def the_lock_returns_to_stable_when_that_has_caught_up(w: World) -> None:
+    w.publish("3.6.6-1+deb13u1", changelog=f"{OLD} {NEW}")
+    assert "lacks" not in w.fetches("3.6.6-1+deb13u1", RECORD="new.lock")
+    said = w.run("update-lock demo")
+    assert "3.6.7-2 -> 3.6.6-1+deb13u1" in said and "caught up" in said, said
+    assert "demo" not in (w.dir / "image/fixes.lock").read_text()
+    assert not w.fetches("3.6.6-1+deb13u1")
+
+
 if __name__ == "__main__":
     isolation.leave_network()
     with tempfile.TemporaryDirectory() as tmp:  # gpg's agent exits when this is removed
         sys.exit(steps.run([a_source_is_pinned_patched_and_recorded, later_patches_replace_dropped_ones_except_in_a_rebuild,
                             a_dropped_version_comes_from_a_directory_or_the_snapshot_archive, an_altered_file_is_never_used,
-                            one_command_updates_the_lock, an_altered_npm_package_is_never_used], World(Path(tmp))))
+                            one_command_updates_the_lock, an_altered_npm_package_is_never_used,
+                            sid_is_pinned_only_for_fixes_that_stable_lacks, a_clone_builds_when_sid_has_moved_on,
+                            missing_fixes_are_named_and_stop_a_release, the_lock_returns_to_stable_when_that_has_caught_up], World(Path(tmp))))
