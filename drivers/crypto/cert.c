@@ -1,16 +1,15 @@
-/* X.509 certificates: issuing by profile, reading what one says. See port/crypto.h. */
+/* X.509 certificates: issuing by profile. See port/crypto.h. */
 #include <mbedtls/asn1.h>
 #include <mbedtls/asn1write.h>
 #include <mbedtls/oid.h>
 #include <mbedtls/x509_crt.h>
 #include <time.h>
 
+#include "drivers/crypto/cert_fields.h"
 #include "drivers/crypto/crypto_int.h"
 #include "lib/port/crypto_derive.h"
 
 enum { PEM_BYTES = 16 * 1024, SUBJECT_BYTES = 4096 };
-
-/* ---- issuing ---- */
 
 /* "TYPE=#DER" (RFC 4514, 2.4): any value needs no escaping, and keeps its string type. */
 static void put_attribute(struct buf *b, const char *type, int tag, struct str value)
@@ -34,14 +33,17 @@ static void put_subject(struct buf *b, const struct cert_profile *p)
 
 /* Go compares the issuer's name with the CA's subject byte for byte. mbedTLS writes each type of
  * attribute once, so it cannot copy a subject that repeats one. */
-static bool put_issuer(struct buf *b, const mbedtls_x509_name *name)
+static bool put_issuer(struct buf *b, const X509_NAME *name)
 {
-    for (; name && name->oid.p; name = name->next) {
+    for (int i = 0; i < X509_NAME_entry_count(name); i++) {
+        const X509_NAME_ENTRY *entry = X509_NAME_get_entry(name, i);
+        const ASN1_OBJECT *oid = X509_NAME_ENTRY_get_object(entry);
+        const ASN1_STRING *value = X509_NAME_ENTRY_get_data(entry);
         char type[128];
-        if (mbedtls_oid_get_numeric_string(type, sizeof type, &name->oid) < 0 ||
-            mbedtls_asn1_find_named_data(name->next, (const char *)name->oid.p, name->oid.len))
+        const int n = OBJ_obj2txt(type, sizeof type, oid, 1);
+        if (n <= 0 || n >= (int)sizeof type || X509_NAME_get_index_by_OBJ(name, oid, i) >= 0)
             return false;
-        put_attribute(b, type, name->val.tag, str_make(name->val.p, name->val.len));
+        put_attribute(b, type, ASN1_STRING_type(value), asn1_bytes(value));
     }
     return true;
 }
@@ -125,21 +127,19 @@ static int set_names(mbedtls_x509write_cert *w, const struct cert_profile *p)
 
 struct issuing {
     mbedtls_x509write_cert write;
-    mbedtls_x509_crt issuer;
+    struct cert_fields issuer;
     char subject[SUBJECT_BYTES];
     struct buf issuer_name;
 };
 
-static int parse(struct str pem_or_der, mbedtls_x509_crt *c, struct err *err);
-
 static int name_issuer(struct issuing *i, const struct cert_profile *p, struct str issuer_pem, struct err *err)
 {
-    int rc = issuer_pem.n ? parse(issuer_pem, &i->issuer, err) : 0;
+    int rc = issuer_pem.n ? cert_fields_first(issuer_pem, &i->issuer, err) : 0;
     if (rc < 0)
         return rc;
     if (!issuer_pem.n)
         put_subject(&i->issuer_name, p);
-    else if (!put_issuer(&i->issuer_name, &i->issuer.subject))
+    else if (!put_issuer(&i->issuer_name, i->issuer.tbs->subject))
         return err_set(err, E_UNSUPPORTED, "the CA's subject repeats an attribute; use a CA whose subject has each once");
     buf_putc(&i->issuer_name, 0);
     return i->issuer_name.failed ? err_set(err, E_NOMEM, "the CA's subject: out of memory") : 0;
@@ -148,15 +148,19 @@ static int name_issuer(struct issuing *i, const struct cert_profile *p, struct s
 /* The CA's own identifier where it has one: not every CA derives it as mbedTLS does. */
 static int set_authority_key(struct issuing *i)
 {
-    const mbedtls_x509_buf *id = &i->issuer.subject_key_id;
-    unsigned char der[128] = {MBEDTLS_ASN1_CONSTRUCTED | MBEDTLS_ASN1_SEQUENCE, (unsigned char)(id->len + 2),
-                              MBEDTLS_ASN1_CONTEXT_SPECIFIC, (unsigned char)id->len};
-    if (!id->len || id->len > sizeof der - 4)
+    ASN1_OCTET_STRING *given = i->issuer.tbs ? cert_fields_extension(&i->issuer, NID_subject_key_identifier) : NULL;
+    const struct str id = given ? asn1_bytes(given) : STR("");
+    unsigned char der[128] = {MBEDTLS_ASN1_CONSTRUCTED | MBEDTLS_ASN1_SEQUENCE, (unsigned char)(id.n + 2),
+                              MBEDTLS_ASN1_CONTEXT_SPECIFIC, (unsigned char)id.n};
+    const bool usable = id.n && id.n <= sizeof der - 4;
+    if (usable)
+        memcpy(der + 4, id.p, id.n);
+    ASN1_OCTET_STRING_free(given);
+    if (!usable)
         return mbedtls_x509write_crt_set_authority_key_identifier(&i->write);
-    memcpy(der + 4, id->p, id->len);
     return mbedtls_x509write_crt_set_extension(&i->write, MBEDTLS_OID_AUTHORITY_KEY_IDENTIFIER,
                                                MBEDTLS_OID_SIZE(MBEDTLS_OID_AUTHORITY_KEY_IDENTIFIER), 0, der,
-                                               id->len + 4);
+                                               id.n + 4);
 }
 
 static int fill(struct issuing *i, const struct cert_profile *p, unsigned key_usage, const uint8_t *unique)
@@ -219,7 +223,6 @@ static int write_pem(const struct cert_profile *profile, unsigned key_usage, con
     if (!i || !pem)
         return err_set(err, E_NOMEM, "certificate of %s: out of memory", profile->common_name);
     mbedtls_x509write_crt_init(&i->write);
-    mbedtls_x509_crt_init(&i->issuer);
     buf_init(&i->issuer_name, SUBJECT_BYTES);
     mbedtls_x509write_crt_set_subject_key(&i->write, (mbedtls_pk_context *)&subject->pk);
     mbedtls_x509write_crt_set_issuer_key(&i->write, (mbedtls_pk_context *)&issuer_key->pk);
@@ -231,7 +234,7 @@ static int write_pem(const struct cert_profile *profile, unsigned key_usage, con
         rc = code ? crypto_failed(err, code, "issuing a certificate") : 0;
     }
     mbedtls_x509write_crt_free(&i->write);
-    mbedtls_x509_crt_free(&i->issuer);
+    cert_fields_done(&i->issuer);
     buf_done(&i->issuer_name);
     if (rc < 0)
         return rc;
@@ -260,121 +263,13 @@ int cert_issue_reproducible(const struct cert_profile *profile, const struct cry
     return write_pem(profile, key_usage_of(profile), hash, subject, issuer_key, issuer_cert_pem, out_pem, err);
 }
 
-/* ---- reading ---- */
-
-static int64_t seconds(const mbedtls_x509_time *t)
-{
-    struct tm tm = {.tm_year = t->year - 1900,
-                    .tm_mon = t->mon - 1,
-                    .tm_mday = t->day,
-                    .tm_hour = t->hour,
-                    .tm_min = t->min,
-                    .tm_sec = t->sec};
-    return (int64_t)timegm(&tm);
-}
-
-static bool take_text(char *dst, size_t size, const mbedtls_asn1_buf *v)
-{
-    struct str s = str_make(v->p, v->len);
-    return str_find_byte(s, 0) < 0 && str_copy(dst, size, s); /* a NUL inside would hide the rest */
-}
-
-static bool read_subject(const mbedtls_x509_crt *c, struct cert_info *info)
-{
-    for (const mbedtls_x509_name *n = &c->subject; n; n = n->next) {
-        if (MBEDTLS_OID_CMP(MBEDTLS_OID_AT_CN, &n->oid) == 0) {
-            if (!take_text(info->common_name, sizeof info->common_name, &n->val))
-                return false;
-        } else if (MBEDTLS_OID_CMP(MBEDTLS_OID_AT_ORGANIZATION, &n->oid) == 0) {
-            if (info->org_count == CERT_MAX_ORGS ||
-                !take_text(info->orgs[info->org_count], sizeof info->orgs[0], &n->val))
-                return false;
-            info->org_count++;
-        } else if (str_eq(str_make(n->oid.p, n->oid.len), STR(CERT_UID_OID))) {
-            if (info->uid[0] || !n->val.len || !take_text(info->uid, sizeof info->uid, &n->val))
-                return false;
-        }
-    }
-    return true;
-}
-
-uint64_t cert_name_id(struct str name_der)
-{
-    uint8_t digest[SHA256_BYTES];
-    uint64_t id = 0;
-    sha256_of(name_der, digest);
-    for (size_t i = 0; i < sizeof id; i++)
-        id = id << 8 | digest[i];
-    return id;
-}
-
-int cert_read(const mbedtls_x509_crt *c, struct cert_info *ret_info, struct err *err)
-{
-    struct cert_info info = {0};
-    if (!read_subject(c, &info))
-        return err_set(err, E_BAD_REQUEST,
-                       "certificate: its subject may have a common name of %zu bytes, and one UID and %d groups of %zu bytes",
-                       sizeof info.common_name - 1, CERT_MAX_ORGS, sizeof info.orgs[0] - 1);
-    info.is_ca = mbedtls_x509_crt_get_ca_istrue(c) > 0;
-    if (mbedtls_x509_crt_check_extended_key_usage(c, MBEDTLS_OID_SERVER_AUTH,
-                                                  MBEDTLS_OID_SIZE(MBEDTLS_OID_SERVER_AUTH)) == 0)
-        info.use |= CERT_USE_SERVER;
-    if (mbedtls_x509_crt_check_extended_key_usage(c, MBEDTLS_OID_CLIENT_AUTH,
-                                                  MBEDTLS_OID_SIZE(MBEDTLS_OID_CLIENT_AUTH)) == 0)
-        info.use |= CERT_USE_CLIENT;
-    if (info.is_ca)
-        info.use |= CERT_USE_CA;
-    info.not_before_s = seconds(&c->valid_from);
-    info.not_after_s = seconds(&c->valid_to);
-    info.issued_s = cert_serial_issued_s(str_make(c->serial.p, c->serial.len), info.not_before_s);
-    sha256_of(str_make(c->raw.p, c->raw.len), info.fingerprint);
-    info.subject_id = cert_name_id(str_make(c->subject_raw.p, c->subject_raw.len));
-    info.issuer_id = cert_name_id(str_make(c->issuer_raw.p, c->issuer_raw.len));
-    info.forbids_sub_ca = c->MBEDTLS_PRIVATE(max_pathlen) == 1; /* mbedTLS adds 1 */
-    sha256_of(str_make(c->pk_raw.p, c->pk_raw.len), info.public_hash);
-    *ret_info = info;
-    return 0;
-}
-
-static int parse(struct str pem_or_der, mbedtls_x509_crt *c, struct err *err)
-{
-    CLEANUP_FREE char *text = crypto_terminated(pem_or_der);
-    bool pem = str_find(pem_or_der, STR("-----BEGIN")) >= 0;
-    crypto_setup();
-    if (!text)
-        return err_set(err, E_NOMEM, "certificate: out of memory");
-    int rc = mbedtls_x509_crt_parse(c, (unsigned char *)text, pem_or_der.n + (pem ? 1 : 0));
-    return rc ? crypto_failed(err, rc, "reading a certificate") : 0;
-}
-
-int cert_parse(struct str pem_or_der, struct cert_info *ret_info, struct err *err)
-{
-    mbedtls_x509_crt c;
-    mbedtls_x509_crt_init(&c);
-    int rc = parse(pem_or_der, &c, err);
-    if (rc == 0)
-        rc = cert_read(&c, ret_info, err);
-    mbedtls_x509_crt_free(&c);
-    return rc;
-}
-
-int cert_public_hash(struct str pem_or_der, uint8_t ret_digest[SHA256_BYTES], struct err *err)
-{
-    mbedtls_x509_crt c;
-    mbedtls_x509_crt_init(&c);
-    int rc = parse(pem_or_der, &c, err);
-    if (rc == 0)
-        sha256_of(str_make(c.pk_raw.p, c.pk_raw.len), ret_digest);
-    mbedtls_x509_crt_free(&c);
-    return rc;
-}
-
 bool cert_is_of_key(struct str cert_pem, const struct crypto_key *key)
 {
-    mbedtls_x509_crt c;
-    mbedtls_x509_crt_init(&c);
-    bool is = parse(cert_pem, &c, NULL) == 0 &&
-              WITH_RNG(mbedtls_pk_check_pair, &c.pk, (mbedtls_pk_context *)&key->pk) == 0;
-    mbedtls_x509_crt_free(&c);
+    CLEANUP_CERT_FIELDS struct cert_fields c = {0};
+    struct crypto_key *named = NULL;
+    const bool is = cert_fields_first(cert_pem, &c, NULL) == 0 &&
+                    crypto_key_public_parse_der(c.key_der, &named, NULL) == 0 &&
+                    WITH_RNG(mbedtls_pk_check_pair, &named->pk, (mbedtls_pk_context *)&key->pk) == 0;
+    crypto_key_free(named);
     return is;
 }

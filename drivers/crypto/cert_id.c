@@ -1,31 +1,27 @@
 /* See lib/port/cert_id.h. */
 #include "lib/port/cert_id.h"
 
-#include <mbedtls/x509_crt.h>
+#include "drivers/crypto/cert_fields.h"
 
-#include "drivers/crypto/crypto_int.h"
-#include "lib/codec/pem.h"
-
-enum { DER_BYTES = 256 * 1024, PART_BYTES = 64 };
+enum { PART_BYTES = 64, HEADER_BYTES = 2 };
 
 bool cert_id_format(struct str pem, char ret_id[CERT_ID_BYTES])
 {
-    struct arena a CLEANUP_ARENA = {0};
-    struct str der;
-    mbedtls_x509_crt cert;
-    const mbedtls_x509_buf *key = &cert.authority_key_id.keyIdentifier, *serial = &cert.serial;
-    crypto_setup();
-    arena_init(&a, DER_BYTES);
-    mbedtls_x509_crt_init(&cert);
-    const bool ok = pem_find(&a, pem, "CERTIFICATE", &der, NULL) == 0 &&
-                    mbedtls_x509_crt_parse_der(&cert, (const uint8_t *)der.p, der.n) == 0 &&
-                    key->len > 0 && key->len <= PART_BYTES && serial->len <= PART_BYTES;
+    CLEANUP_CERT_FIELDS struct cert_fields c = {0};
+    if (cert_fields_next(&pem, &c, NULL) < 0)
+        return false;
+    AUTHORITY_KEYID *authority = cert_fields_extension(&c, NID_authority_key_identifier);
+    const struct str key = authority && authority->keyid ? asn1_bytes(authority->keyid) : STR("");
+    unsigned char *serial = NULL;
+    const int size = i2d_ASN1_INTEGER(c.tbs->serial, &serial) - HEADER_BYTES;
+    const bool ok = key.n > 0 && key.n <= PART_BYTES && size > 0 && size <= PART_BYTES;
     if (ok) {
-        size_t n = base64url_encode(ret_id, key->p, key->len);
+        size_t n = base64url_encode(ret_id, key.p, key.n);
         ret_id[n++] = '.';
-        n += base64url_encode(ret_id + n, serial->p, serial->len);
+        n += base64url_encode(ret_id + n, serial + HEADER_BYTES, (size_t)size);
         ret_id[n] = 0;
     }
-    mbedtls_x509_crt_free(&cert);
+    OPENSSL_free(serial);
+    AUTHORITY_KEYID_free(authority);
     return ok;
 }

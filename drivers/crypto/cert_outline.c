@@ -1,5 +1,4 @@
-/* Certificates of outside parties, by OpenSSL: mbedTLS rejects Ed25519 and name constraints. See
- * lib/port/crypto.h. */
+/* Certificates of outside parties, whatever their names and extensions. See lib/port/crypto.h. */
 #include <openssl/x509v3.h>
 #include <time.h>
 
@@ -7,7 +6,7 @@
 #include "drivers/crypto/openssl_util.h"
 #include "lib/port/crypto.h"
 
-static bool read_time(const ASN1_TIME *t, int64_t *ret_s)
+bool openssl_read_time(const ASN1_TIME *t, int64_t *ret_s)
 {
     struct tm tm;
     if (!ASN1_TIME_to_tm(t, &tm))
@@ -39,7 +38,7 @@ int64_t openssl_issued_s(const X509 *cert, int64_t not_before_s)
         str_make(ASN1_STRING_get0_data(serial), (size_t)ASN1_STRING_length(serial)), not_before_s);
 }
 
-static bool read_name(const X509_NAME *name, uint64_t *ret_id)
+bool openssl_name_id(const X509_NAME *name, uint64_t *ret_id)
 {
     const unsigned char *der;
     size_t size;
@@ -62,10 +61,10 @@ int cert_outline(struct str pem, struct cert_outline *ret_outline)
     struct cert_outline o = {0};
     unsigned char *der = NULL;
     X509 *cert = openssl_read_cert(pem);
-    const bool ok = cert && read_time(X509_get0_notBefore(cert), &o.not_before_s) &&
-                    read_time(X509_get0_notAfter(cert), &o.not_after_s) &&
-                    read_name(X509_get_subject_name(cert), &o.subject_id) &&
-                    read_name(X509_get_issuer_name(cert), &o.issuer_id) &&
+    const bool ok = cert && openssl_read_time(X509_get0_notBefore(cert), &o.not_before_s) &&
+                    openssl_read_time(X509_get0_notAfter(cert), &o.not_after_s) &&
+                    openssl_name_id(X509_get_subject_name(cert), &o.subject_id) &&
+                    openssl_name_id(X509_get_issuer_name(cert), &o.issuer_id) &&
                     hash_der(i2d_X509(cert, &der), &der, o.fingerprint) &&
                     openssl_public_hash(cert, o.public_hash);
     o.issued_s = ok ? openssl_issued_s(cert, o.not_before_s) : 0;

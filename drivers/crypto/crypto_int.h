@@ -24,8 +24,11 @@ void crypto_setup(void);
 #endif
 /* -E_* with mbedTLS's own words behind what was being done. */
 int crypto_failed(struct err *err, int mbedtls_rc, const char *doing);
-/* What a parsed certificate says. */
-int cert_read(const mbedtls_x509_crt *c, struct cert_info *ret_info, struct err *err) MUST_CHECK;
+/* Empty; NULL without memory. */
+struct crypto_key *crypto_key_new(void) MUST_CHECK;
+/* Adds all to an empty chain. -E_UNSUPPORTED, without a message: there is none, or one is not of the
+ * cluster's own form. -E_NOMEM. */
+int crypto_load_certificates(struct str pem_or_der, mbedtls_x509_crt *chain, struct err *err) MUST_CHECK;
 /* As cert_issue, with these MBEDTLS_X509_KU_* bits; 0: without that extension. */
 int cert_write(const struct cert_profile *profile, unsigned key_usage, const struct crypto_key *subject,
                const struct crypto_key *issuer_key, struct str issuer_cert_pem, struct buf *out_pem,
@@ -34,7 +37,5 @@ int cert_write(const struct cert_profile *profile, unsigned key_usage, const str
 int cert_subject_text(const struct cert_profile *p, char *to, size_t size) MUST_CHECK;
 /* The profile's names as a list in caller's storage; NULL when there are none. */
 mbedtls_x509_san_list *cert_names(const struct cert_profile *p, mbedtls_x509_san_list list[CERT_MAX_NAMES * 2]);
-/* Copies PEM so that a NUL follows it, which the parser wants; mem_free_secret. */
-char *crypto_terminated(struct str pem) MUST_CHECK;
 
 #endif

@@ -1,4 +1,4 @@
-/* P-256 keys: making, reading, writing, ES256. See port/crypto.h. */
+/* P-256 keys: making, writing, ES256. See port/crypto.h. */
 #include <assert.h>
 #include <mbedtls/error.h>
 #include <mbedtls/platform.h>
@@ -39,11 +39,10 @@ static bool is_out_of_memory(int rc)
 
 int crypto_failed(struct err *err, int mbedtls_rc, const char *doing)
 {
-    char text[200] = "one of the certificates is malformed or unsupported"; /* what a positive code counts */
+    char text[200];
     if (is_out_of_memory(mbedtls_rc))
         return err_set(err, E_NOMEM, "%s: out of memory", doing);
-    if (mbedtls_rc < 0)
-        mbedtls_strerror(mbedtls_rc, text, sizeof text);
+    mbedtls_strerror(mbedtls_rc, text, sizeof text);
     /* "MODULE - reason", then perhaps " : MODULE - cause". */
     char *reason = strstr(text, " - "), *cause = strstr(text, " : ");
     if (cause && reason < cause)
@@ -51,12 +50,7 @@ int crypto_failed(struct err *err, int mbedtls_rc, const char *doing)
     return err_set(err, E_BAD_REQUEST, "%s: %s", doing, reason ? reason + strlen(" - ") : text);
 }
 
-char *crypto_terminated(struct str pem)
-{
-    return mem_strndup(pem.p, pem.n);
-}
-
-static struct crypto_key *key_new(void)
+struct crypto_key *crypto_key_new(void)
 {
     crypto_setup();
     struct crypto_key *k = mem_zalloc(sizeof *k);
@@ -88,7 +82,7 @@ static psa_key_attributes_t p256_attributes(psa_key_usage_t usage, psa_algorithm
 /* scalar: 32 bytes, or NULL for a random one. */
 static int make_key(const uint8_t *scalar, struct crypto_key **ret_key, struct err *err)
 {
-    struct crypto_key *k = key_new();
+    struct crypto_key *k = crypto_key_new();
     if (!k)
         return err_set(err, E_NOMEM, "key: out of memory");
     const psa_key_attributes_t attributes = p256_attributes(PSA_KEY_USAGE_EXPORT, PSA_ALG_NONE);
@@ -121,26 +115,6 @@ int crypto_key_from_secret(const uint8_t secret[SHA256_BYTES], struct crypto_key
     return rc;
 }
 
-int crypto_key_parse(struct str pem, struct crypto_key **ret_key, struct err *err)
-{
-    struct crypto_key *k = key_new();
-    char *text = crypto_terminated(pem);
-    int rc = PSA_ERROR_INSUFFICIENT_MEMORY;
-    if (k && text) {
-        const unsigned char *p = (const unsigned char *)text;
-        bool public_only = str_find(pem, STR("PRIVATE KEY")) < 0;
-        rc = public_only ? mbedtls_pk_parse_public_key(&k->pk, p, pem.n + 1)
-                         : WITH_RNG(mbedtls_pk_parse_key, &k->pk, p, pem.n + 1, NULL, 0);
-    }
-    mem_free_secret(text, pem.n);
-    if (rc) {
-        crypto_key_free(k);
-        return crypto_failed(err, rc, "reading a key");
-    }
-    *ret_key = k;
-    return 0;
-}
-
 enum { KEY_TEXT = 4096 };
 
 int crypto_key_private_pem(const struct crypto_key *k, struct buf *out)
@@ -170,20 +144,6 @@ int crypto_key_public_der(const struct crypto_key *k, struct buf *out)
         return -E_INTERNAL;
     buf_append(out, der + sizeof der - n, (size_t)n);
     return out->failed ? -E_NOMEM : 0;
-}
-
-int crypto_key_public_parse_der(struct str der, struct crypto_key **ret_key, struct err *err)
-{
-    struct crypto_key *k = key_new();
-    if (!k)
-        return err_set(err, E_NOMEM, "key: out of memory");
-    int rc = mbedtls_pk_parse_public_key(&k->pk, (const unsigned char *)der.p, der.n);
-    if (rc) {
-        crypto_key_free(k);
-        return crypto_failed(err, rc, "reading a public key");
-    }
-    *ret_key = k;
-    return 0;
 }
 
 int crypto_sign(const struct crypto_key *k, struct str message, uint8_t ret_sig[64])

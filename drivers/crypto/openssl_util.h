@@ -28,6 +28,11 @@ X509_REQ *openssl_read_request(struct str text);
 /* As cert_info has them. False: out of memory. */
 bool openssl_public_hash(const X509 *cert, uint8_t ret_digest[SHA256_BYTES]);
 int64_t openssl_issued_s(const X509 *cert, int64_t not_before_s);
+bool openssl_name_id(const X509_NAME *name, uint64_t *ret_id);
+bool openssl_read_time(const ASN1_TIME *t, int64_t *ret_s); /* false: malformed */
+/* Fills in what both names say. -E_BAD_REQUEST, -E_NOMEM. */
+int openssl_read_names(const X509_NAME *subject, const X509_NAME *issuer, struct cert_info *info,
+                       struct err *err) MUST_CHECK;
 
 enum signature_scheme {
     SCHEME_DEFAULT,   /* RSA PKCS #1 v1.5, ECDSA in DER, or Ed25519 */

@@ -23,6 +23,7 @@ struct tls {
 
 /* -E_AGAIN always means that `in` is empty, even if no more input can come. */
 struct tls_engine {
+    /* -E_UNSUPPORTED, without a message, leaves these credentials to OpenSSL. */
     int (*load)(const struct tls_config *c, void **ret_shared, struct err *err);
     void (*unload)(void *shared);
     /* Sets t->session. `close` follows even if it fails. */

@@ -14,6 +14,7 @@ enum {
 
 /* One configuration of a context. It lasts while it is the current one or has connections. */
 struct tls_credentials {
+    const struct tls_engine *engine;
     void *shared;             /* the engine's; NULL until a lazy context is used */
     struct tls_config config; /* the texts that are still needed are in `pem` */
     char *pem;
@@ -22,7 +23,6 @@ struct tls_credentials {
 };
 
 struct tls_context {
-    const struct tls_engine *engine;
     struct tls_credentials *current;
     unsigned distrusts; /* updates that dropped a trust anchor */
     unsigned connections;
@@ -46,17 +46,29 @@ static int keep_config(struct tls_credentials *c, const struct tls_config *confi
     return 0;
 }
 
-static void credentials_unref(const struct tls_engine *engine, struct tls_credentials *c)
+static void credentials_unref(struct tls_credentials *c)
 {
     if (--c->refs)
         return;
     if (c->shared)
-        engine->unload(c->shared);
+        c->engine->unload(c->shared);
     mem_free_secret(c->pem, c->pem_bytes);
     mem_free(c);
 }
 
-static int credentials_new(const struct tls_engine *engine, const struct tls_config *config,
+static int load(struct tls_credentials *c, const struct tls_config *config, struct err *err)
+{
+    if (config->library == TLS_MBEDTLS) {
+        c->engine = &tls_mbedtls;
+        const int rc = c->engine->load(config, &c->shared, err);
+        if (rc != -E_UNSUPPORTED)
+            return rc;
+    }
+    c->engine = &tls_openssl;
+    return c->engine->load(config, &c->shared, err);
+}
+
+static int credentials_new(const struct tls_config *config,
                            struct tls_credentials **ret_credentials, struct err *err)
 {
     struct tls_credentials *c = mem_zalloc(sizeof *c);
@@ -65,9 +77,9 @@ static int credentials_new(const struct tls_engine *engine, const struct tls_con
     c->refs = 1;
     int rc = config->lazy || config->updatable ? keep_config(c, config, err) : 0;
     if (rc == 0 && !config->lazy)
-        rc = engine->load(config, &c->shared, err);
+        rc = load(c, config, err);
     if (rc < 0)
-        credentials_unref(engine, c);
+        credentials_unref(c);
     else
         *ret_credentials = c;
     return rc;
@@ -78,8 +90,7 @@ int tls_context_new(const struct tls_config *config, struct tls_context **ret_ct
     struct tls_context *c = mem_zalloc(sizeof *c);
     if (!c)
         return err_set(err, E_NOMEM, "TLS context: out of memory");
-    c->engine = config->library == TLS_MBEDTLS ? &tls_mbedtls : &tls_openssl;
-    const int rc = credentials_new(c->engine, config, &c->current, err);
+    const int rc = credentials_new(config, &c->current, err);
     if (rc < 0) {
         mem_free(c);
         return rc;
@@ -93,11 +104,11 @@ int tls_context_update(struct tls_context *c, const struct tls_config *config, s
     struct tls_credentials *next = NULL;
     ASSERT(config->updatable && c->current->config.updatable);
     ASSERT(config->library == c->current->config.library);
-    const int rc = credentials_new(c->engine, config, &next, err);
+    const int rc = credentials_new(config, &next, err);
     if (rc < 0)
         return rc;
     c->distrusts += !pem_contains_all(config->trust_pem, c->current->config.trust_pem);
-    credentials_unref(c->engine, c->current);
+    credentials_unref(c->current);
     c->current = next;
     return 0;
 }
@@ -107,7 +118,7 @@ void tls_context_free(struct tls_context *c)
     if (!c)
         return;
     ASSERT(c->connections == 0);
-    credentials_unref(c->engine, c->current);
+    credentials_unref(c->current);
     mem_free(c);
 }
 
@@ -122,7 +133,7 @@ void tls_context_release(struct tls_context *c)
 static int load_lazily(struct tls_context *c)
 {
     struct err err = {0};
-    const int rc = c->engine->load(&c->current->config, &c->current->shared, &err);
+    const int rc = load(c->current, &c->current->config, &err);
     if (rc < 0)
         log_err("%s", err.text);
     return rc;
@@ -139,7 +150,7 @@ int tls_new(struct tls_context *c, const char *server_name, struct tls **ret_tls
     t->context = c;
     t->credentials = c->current;
     t->distrusts = c->distrusts;
-    t->engine = c->engine;
+    t->engine = c->current->engine;
     c->current->refs++;
     c->connections++;
     buf_init(&t->in, INPUT_MAX);
@@ -161,7 +172,7 @@ void tls_free(struct tls *t)
         t->engine->close(t);
     buf_done(&t->in);
     buf_done(&t->out);
-    credentials_unref(t->engine, t->credentials);
+    credentials_unref(t->credentials);
     if (--t->context->connections == 0 && t->context->released)
         tls_context_free(t->context);
     mem_free(t->read_error);

@@ -39,6 +39,8 @@ FNR == 1 {
     }
     gsub(/"([^"\\]|\\.)*"|'([^'\\]|\\.)*'/, "\"\"", text)
     calls(text)
+    if (text ~ /mbedtls_[a-z0-9_]*_(parse|read_buffer)|mbedtls_asn1_get_/ && FILENAME != "drivers/crypto/mbedtls_input.c")
+        complain("only drivers/crypto/mbedtls_input.c calls a parser of mbedTLS: see cert_fields.h")
 }
 # Without comments; `comment` remembers an open one.
 function strip(s,    out, at) {

@@ -2,8 +2,8 @@
  * Digests, random bytes, keys and X.509 certificates. Implemented by drivers/crypto; linked, not
  * called through a table, because there is nothing to simulate.
  *
- * The cluster's own keys and certificates are mbedTLS's. Functions marked "OpenSSL" initialize its
- * providers, which costs a process memory for good; the digests do not.
+ * mbedTLS makes the cluster's keys and certificates; OpenSSL parses. Its providers cost a process
+ * memory for good. Functions marked "OpenSSL" start them, and so does reading a key that is not P-256.
  */
 #ifndef PORT_CRYPTO_H
 #define PORT_CRYPTO_H

@@ -21,7 +21,7 @@ enum tls_peer_auth {
 
 enum tls_library {
     TLS_OPENSSL, /* for any peer */
-    TLS_MBEDTLS, /* only for a client of its own cluster, whose process then needs less memory */
+    TLS_MBEDTLS, /* saves memory in a client of its own cluster; with an unusual CA, OpenSSL */
 };
 
 /* PEM may have a byte order mark, CRLF, and text or other blocks in between. Keys are unencrypted

@@ -1,7 +1,7 @@
 /*
  * drivers/tls/engine.h on mbedTLS, for clients of their own cluster. Those peers have P-256
  * certificates straight from the cluster's CA, and a process that talks to nobody else saves the
- * memory that OpenSSL takes when it starts.
+ * memory that OpenSSL takes when it starts. Credentials of any other form are left to OpenSSL.
  */
 #include <mbedtls/ssl.h>
 
@@ -17,7 +17,7 @@ enum { ALERT_RECORD_BYTES = 7, NAMES_BYTES = 4096, SECONDS_A_DAY = 24 * 3600 };
 struct shared {
     mbedtls_ssl_config config;
     mbedtls_x509_crt cert, trust;
-    mbedtls_pk_context key;
+    struct crypto_key *key;
     mbedtls_ssl_session last_session;
     bool resume, has_session, verifies;
 };
@@ -52,28 +52,17 @@ static int bio_recv(void *ctx, unsigned char *p, size_t n)
 
 static int load_pem(struct shared *c, const struct tls_config *o, struct err *err)
 {
-    CLEANUP_FREE char *chain = crypto_terminated(o->cert_chain_pem);
-    CLEANUP_FREE char *trust = crypto_terminated(o->trust_pem);
-    char *key = crypto_terminated(o->key_pem);
-    int rc = chain && trust && key ? 0 : PSA_ERROR_INSUFFICIENT_MEMORY;
-    if (rc == 0 && o->cert_chain_pem.n) {
-        rc = mbedtls_x509_crt_parse(&c->cert, (unsigned char *)chain, o->cert_chain_pem.n + 1);
-        if (rc == 0)
-            rc = WITH_RNG(mbedtls_pk_parse_key, &c->key, (unsigned char *)key, o->key_pem.n + 1,
-                          NULL, 0);
-        if (rc == 0)
-            rc = mbedtls_ssl_conf_own_cert(&c->config, &c->cert, &c->key);
-    }
-    mem_free_secret(key, o->key_pem.n);
-    if (rc)
-        return crypto_failed(err, rc, "TLS certificate or key");
-    if (o->trust_pem.n) { /* a positive result counts entries of a bundle that could not be read */
-        rc = mbedtls_x509_crt_parse(&c->trust, (unsigned char *)trust, o->trust_pem.n + 1);
-        if (rc < 0)
-            return crypto_failed(err, rc, "trusted CA certificates");
+    int rc = o->trust_pem.n ? crypto_load_certificates(o->trust_pem, &c->trust, err) : 0;
+    if (rc == 0 && o->trust_pem.n)
         mbedtls_ssl_conf_ca_chain(&c->config, &c->trust, NULL);
-    }
-    return 0;
+    if (rc < 0 || !o->cert_chain_pem.n)
+        return rc;
+    if ((rc = crypto_load_certificates(o->cert_chain_pem, &c->cert, err)) < 0)
+        return rc;
+    if ((rc = crypto_key_parse(o->key_pem, &c->key, err)) < 0)
+        return err_wrap(err, rc, "TLS certificate");
+    rc = mbedtls_ssl_conf_own_cert(&c->config, &c->cert, &c->key->pk);
+    return rc ? crypto_failed(err, rc, "TLS certificate or key") : 0;
 }
 
 static int configure(struct shared *c, const struct tls_config *o)
@@ -112,14 +101,14 @@ static void unload(void *state)
     mbedtls_ssl_config_free(&c->config);
     mbedtls_x509_crt_free(&c->cert);
     mbedtls_x509_crt_free(&c->trust);
-    mbedtls_pk_free(&c->key);
+    crypto_key_free(c->key);
     mem_free(c);
 }
 
 static int load(const struct tls_config *o, void **ret_shared, struct err *err)
 {
     if (o->server)
-        return err_set(err, E_UNSUPPORTED, "TLS servers use OpenSSL");
+        return -E_UNSUPPORTED;
     crypto_setup();
     struct shared *c = mem_zalloc(sizeof *c);
     if (!c)
@@ -127,7 +116,6 @@ static int load(const struct tls_config *o, void **ret_shared, struct err *err)
     mbedtls_ssl_config_init(&c->config);
     mbedtls_x509_crt_init(&c->cert);
     mbedtls_x509_crt_init(&c->trust);
-    mbedtls_pk_init(&c->key);
     mbedtls_ssl_session_init(&c->last_session);
     c->resume = o->resume;
     c->verifies = o->peer != TLS_PEER_NONE;
@@ -182,10 +170,15 @@ static void describe(struct session *s, const mbedtls_x509_crt *cert, int depth,
     s->rejection = mem_strdup(err.text);
 }
 
+static struct str der_of(const mbedtls_x509_crt *cert)
+{
+    return str_make(cert->raw.p, cert->raw.len);
+}
+
 static bool is_node(const mbedtls_x509_crt *cert)
 {
     struct cert_info info;
-    return cert_read(cert, &info, NULL) == 0 && info.org_count == 1 &&
+    return cert_parse(der_of(cert), &info, NULL) == 0 && info.org_count == 1 &&
            identity_is_worker_group(info.orgs[0]);
 }
 
@@ -314,7 +307,7 @@ static int peer_cert(const struct tls *t, struct cert_info *ret_info, struct err
     if (!s->shared->verifies)
         return err_set(err, E_UNAUTHORIZED,
                        "the certificate is not acceptable: it was not verified");
-    return cert_read(cert, ret_info, err);
+    return cert_parse(der_of(cert), ret_info, err);
 }
 
 static bool peer_anchored(const struct tls *t, struct str trust_pem)
@@ -323,13 +316,12 @@ static bool peer_anchored(const struct tls *t, struct str trust_pem)
     const mbedtls_x509_crt *cert = mbedtls_ssl_get_peer_cert(&s->ssl);
     if (!cert)
         return true;
-    CLEANUP_FREE char *text = crypto_terminated(trust_pem);
     mbedtls_x509_crt trust, leaf; /* a copy, without the certificates that were sent after it */
     uint32_t flags = MBEDTLS_X509_BADCERT_NOT_TRUSTED;
     mbedtls_x509_crt_init(&trust);
     mbedtls_x509_crt_init(&leaf);
-    if (text && mbedtls_x509_crt_parse(&trust, (unsigned char *)text, trust_pem.n + 1) >= 0 &&
-        mbedtls_x509_crt_parse_der(&leaf, cert->raw.p, cert->raw.len) == 0)
+    if (crypto_load_certificates(trust_pem, &trust, NULL) == 0 &&
+        crypto_load_certificates(der_of(cert), &leaf, NULL) == 0)
         (void)mbedtls_x509_crt_verify(&leaf, &trust, NULL, NULL, &flags, NULL, NULL);
     mbedtls_x509_crt_free(&leaf);
     mbedtls_x509_crt_free(&trust);

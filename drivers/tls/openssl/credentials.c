@@ -252,61 +252,20 @@ unsigned openssl_cert_use(X509 *cert)
            (usage & (XKU_SSL_CLIENT | XKU_ANYEKU) ? CERT_USE_CLIENT : 0);
 }
 
-static bool copy_text(char *to, size_t size, const X509_NAME_ENTRY *entry)
-{
-    unsigned char *text;
-    const int n = ASN1_STRING_to_UTF8(&text, X509_NAME_ENTRY_get_data(entry));
-    if (n < 0)
-        return false;
-    const struct str s = str_make(text, (size_t)n);
-    const bool ok = str_find_byte(s, 0) < 0 && str_copy(to, size, s); /* a NUL would cut it */
-    OPENSSL_free(text);
-    return ok;
-}
-
-static bool read_subject(const X509_NAME *subject, struct cert_info *info)
-{
-    for (int i = 0; i < X509_NAME_entry_count(subject); i++) {
-        const X509_NAME_ENTRY *entry = X509_NAME_get_entry(subject, i);
-        const ASN1_OBJECT *type = X509_NAME_ENTRY_get_object(entry);
-        const int nid = OBJ_obj2nid(type);
-        if (str_eq(str_make(OBJ_get0_data(type), OBJ_length(type)), STR(CERT_UID_OID)) &&
-            (info->uid[0] || !copy_text(info->uid, sizeof info->uid, entry) || !info->uid[0]))
-            return false;
-        if (nid == NID_commonName && !copy_text(info->common_name, sizeof info->common_name, entry))
-            return false;
-        if (nid == NID_organizationName &&
-            (info->org_count == CERT_MAX_ORGS ||
-             !copy_text(info->orgs[info->org_count++], sizeof info->orgs[0], entry)))
-            return false;
-    }
-    return true;
-}
-
-static uint64_t name_id(const X509_NAME *name)
-{
-    const unsigned char *der;
-    size_t n;
-    return X509_NAME_get0_der(name, &der, &n) ? cert_name_id(str_make(der, n)) : 0;
-}
-
 int openssl_cert_info(X509 *cert, struct cert_info *ret_info, struct err *err)
 {
     struct cert_info info = {.is_ca = X509_get_extension_flags(cert) & EXFLAG_CA,
                              .not_before_s = openssl_time_s(X509_get0_notBefore(cert)),
                              .not_after_s = openssl_time_s(X509_get0_notAfter(cert))};
-    if (!read_subject(X509_get_subject_name(cert), &info))
-        return err_set(err, E_BAD_REQUEST,
-                       "certificate: its subject may have a common name of %zu bytes, and one UID "
-                       "and %d groups of %zu bytes",
-                       sizeof info.common_name - 1, CERT_MAX_ORGS, sizeof info.orgs[0] - 1);
+    const int rc =
+        openssl_read_names(X509_get_subject_name(cert), X509_get_issuer_name(cert), &info, err);
+    if (rc < 0)
+        return rc;
     if (!X509_digest(cert, EVP_sha256(), info.fingerprint, NULL) ||
         !openssl_public_hash(cert, info.public_hash))
         return err_set(err, E_NOMEM, "certificate: out of memory");
     info.issued_s = openssl_issued_s(cert, info.not_before_s);
     info.use = openssl_cert_use(cert) | (info.is_ca ? CERT_USE_CA : 0);
-    info.subject_id = name_id(X509_get_subject_name(cert));
-    info.issuer_id = name_id(X509_get_issuer_name(cert));
     *ret_info = info;
     return 0;
 }

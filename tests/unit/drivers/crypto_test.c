@@ -160,7 +160,8 @@ static void weak_and_malformed_keys_are_refused(void **state)
                      -E_INVALID);
     assert_int_equal(crypto_jwk_okp(STR("Ed25519"), str_make(ones, 31), &jwk), -E_INVALID);
     assert_int_equal(crypto_key_parse(STR("no key"), &key, &err), -E_BAD_REQUEST);
-    assert_string_equal(err.text, "reading a key: Invalid key tag or value");
+    assert_string_equal(err.text,
+                        "reading a key: it is malformed, encrypted, or neither EC nor RSA");
     assert_int_equal(ERR_peek_error(), 0);
     EVP_PKEY_free(weak);
 }

@@ -10,7 +10,8 @@
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 
-#include "lib/port/tls.h"
+#include "drivers/tls/engine.h"
+#include "lib/port/cert_id.h"
 
 #define HOST      "app.corp.test"
 #define NAMED     "subjectAltName=DNS:" HOST
@@ -516,6 +517,115 @@ static void both_libraries_say_what_failed(void **state)
     }
 }
 
+static bool uses_mbedtls(struct tls_context *ctx)
+{
+    struct tls *t;
+    assert_int_equal(tls_new(ctx, HOST, &t), 0);
+    const bool uses = t->engine == &tls_mbedtls;
+    tls_free(t);
+    return uses;
+}
+
+static void mbedtls_gets_only_certificates_of_the_clusters_form(void **state)
+{
+    const struct tls_config c = {.library = TLS_MBEDTLS, .peer = TLS_PEER_REQUIRED};
+    const struct cert *const *unusual =
+        LIST(rsa_root, CA(.name = "a", .algorithm = "P-384"), CA(.name = "b", .by = rsa_root),
+             CA(.name = "c", .by = CA(.name = "d", .algorithm = "ED25519")),
+             CA(.name = "e", .extensions = {"nameConstraints=critical,permitted;DNS:corp.test"}),
+             CA(.name = "f", .extensions = {"subjectAltName=otherName:1.2.3;UTF8:x"}),
+             CA(.name = "g", .extensions = {"subjectKeyIdentifier=DER:04:81:01:07"}));
+    (void)state;
+    for (; *unusual; unusual++) {
+        struct tls_context *ctx = context(c, NULL, LIST(root, *unusual));
+        assert_false(uses_mbedtls(ctx));
+        accepted(connect_to(server_of(LIST(leaf_by(*unusual))), ctx, HOST));
+    }
+    struct tls_context *ctx = context(c, LIST(leaf_by(root)), LIST(root));
+    assert_true(uses_mbedtls(ctx));
+    accepted(connect_to(server_of(LIST(leaf_by(root))), ctx, HOST));
+}
+
+static void a_context_changes_its_library_with_its_ca(void **state)
+{
+    struct tls_config c = {.library = TLS_MBEDTLS, .peer = TLS_PEER_REQUIRED, .updatable = true};
+    struct tls_context *ctx = context(c, NULL, LIST(rsa_root));
+    struct buf trust CLEANUP_BUF;
+    struct tls *earlier;
+    (void)state;
+    buf_init(&trust, PEM_BYTES);
+    put_certs(&trust, LIST(root));
+    c.trust_pem = buf_str(&trust);
+    assert_int_equal(tls_new(ctx, HOST, &earlier), 0);
+    assert_int_equal(tls_context_update(ctx, &c, &err), 0);
+    assert_true(earlier->engine == &tls_openssl && uses_mbedtls(ctx));
+    tls_free(earlier);
+    accepted(connect_to(server_of(LIST(leaf_by(root))), ctx, HOST));
+}
+
+static int parse(const struct cert *const *chain, struct cert_info *ret_info)
+{
+    struct buf pem CLEANUP_BUF;
+    buf_init(&pem, PEM_BYTES);
+    put_certs(&pem, chain);
+    return cert_parse(buf_str(&pem), ret_info, &err);
+}
+
+static void supplied_certificates_are_read_by_openssl(void **state)
+{
+    const struct cert *ca = CA(.name = "ca", .algorithm = "ED25519");
+    const struct cert *leaf =
+        CERT(.by = ca, .algorithm = "ED25519",
+             .extensions = {"extendedKeyUsage=serverAuth",
+                            "authorityKeyIdentifier=DER:30:05:80:03:01:02:03"});
+    const struct cert *last = CERT(.extensions = {IS_CA ",pathlen:0"});
+    struct cert_info info;
+    struct buf pem CLEANUP_BUF;
+    char id[CERT_ID_BYTES];
+    (void)state;
+    assert_int_equal(parse(LIST(leaf, ca), &info), 0);
+    assert_true(cstr_eq(info.common_name, HOST) && info.use == CERT_USE_SERVER);
+    assert_int_equal(parse(LIST(last), &info), 0);
+    assert_true(info.is_ca && info.forbids_sub_ca);
+    assert_int_equal(parse(LIST(root), &info), 0);
+    assert_true(info.is_ca && !info.forbids_sub_ca);
+    assert_int_equal(parse(LIST(CA(.extensions = {"1.2.3=critical,DER:05:00"})), &info),
+                     -E_BAD_REQUEST);
+    assert_int_equal(parse(LIST(CA(.extensions = {IS_CA})), &info), -E_BAD_REQUEST);
+    assert_int_equal(parse(LIST(CERT(.extensions = {"basicConstraints=DER:05:00"})), &info),
+                     -E_BAD_REQUEST);
+
+    ASN1_INTEGER_set(X509_get_serialNumber(leaf->x509), 0x87);
+    sign(leaf->x509, ca->key, &(struct recipe){0});
+    buf_init(&pem, PEM_BYTES);
+    put_certs(&pem, LIST(leaf));
+    assert_true(cert_id_format(buf_str(&pem), id));
+    assert_string_equal(id, "AQID.AIc");
+}
+
+static void supplied_keys_are_read_by_openssl(void **state)
+{
+    const struct cert *spelled_out = CA(.name = "explicit"), *other = CA(.name = "other");
+    const struct cert *const *cas = LIST(root, rsa_root, CA(.algorithm = "P-384"), spelled_out);
+    (void)state;
+    assert_true(EVP_PKEY_set_utf8_string_param(spelled_out->key, "encoding", "explicit"));
+    for (; *cas; cas++)
+        for (int pkcs8 = 0; pkcs8 < 2; pkcs8++) {
+            struct buf cert CLEANUP_BUF, wrong CLEANUP_BUF, pem CLEANUP_BUF;
+            struct crypto_key *key;
+            buf_init(&cert, PEM_BYTES);
+            buf_init(&wrong, PEM_BYTES);
+            buf_init(&pem, PEM_BYTES);
+            put_certs(&cert, LIST(*cas));
+            put_certs(&wrong, LIST(other));
+            put_key(&pem, *cas, pkcs8);
+            assert_int_equal(crypto_key_parse(buf_str(&pem), &key, &err), 0);
+            assert_true(cert_is_of_key(buf_str(&cert), key));
+            assert_false(cert_is_of_key(buf_str(&wrong), key));
+            crypto_key_free(key);
+        }
+}
+
 static int setup(void **state)
 {
     (void)state;
@@ -553,6 +663,10 @@ int main(void)
         cmocka_unit_test(keys_come_in_each_format),
         cmocka_unit_test(tls12_servers_with_rsa_keys_are_reached),
         cmocka_unit_test(both_libraries_say_what_failed),
+        cmocka_unit_test(mbedtls_gets_only_certificates_of_the_clusters_form),
+        cmocka_unit_test(a_context_changes_its_library_with_its_ca),
+        cmocka_unit_test(supplied_certificates_are_read_by_openssl),
+        cmocka_unit_test(supplied_keys_are_read_by_openssl),
     };
     return cmocka_run_group_tests(tests, setup, teardown);
 }
