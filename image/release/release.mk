@@ -2,7 +2,12 @@
 # copy of the tree, once for each of ARCHS.
 ARCHS ?= $(if $(filter file,$(origin ARCH)),amd64 arm64,$(ARCH))
 RELEASE_DIR := $(BUILD)/release
-.PHONY: archive container release release-unsigned rebuild release-architecture update-lock
+.PHONY: archive container release release-unsigned refresh-release rebuild release-architecture update-lock
+RELEASE_MODE := build
+ifeq ($(MAKECMDGOALS),refresh-release)
+RELEASE_MODE := refresh
+VERSION := $(shell image/version --refresh)
+endif
 
 # A node identifies a release by its version, so two different trees must never share one.
 define build_release
@@ -10,12 +15,12 @@ define build_release
 @image/release/mkrelease --check "$(VERSION)"
 @for arch in $(or $(ARCHS),$(error ARCHS is empty)); do ARCH=$$arch image/prerequisites release || exit 1; done
 @VERSION=$(VERSION) ARCHS="$(ARCHS)" JOBS=$(or $(patsubst -j%,%,$(filter-out $(DEFAULT_JOBS),$(filter -j%,$(MAKEFLAGS)))),$(JOBS)) \
-    image/release/release build $(RELEASE_DIR)
+    image/release/release $(RELEASE_MODE) $(RELEASE_DIR)
 endef
 release-unsigned:
 	@test -n "$(TRUSTED_KEYS)" || { echo "make $@ TRUSTED_KEYS=key.pub; see docs/operate/releases.md" >&2; exit 2; }
 	$(build_release)
-release:
+release refresh-release:
 	@test -n "$(RELEASE_KEY)" || { echo "make $@ RELEASE_KEY=key.pem; see docs/operate/releases.md" >&2; exit 2; }
 	$(build_release)
 	@image/sign-release "$(RELEASE_KEY)" $(RELEASE_DIR)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""image/inputs/fetch and image/inputs/update-lock, with a signed Debian mirror, a snapshot archive and an npm registry on loopback."""
+"""image/inputs/fetch, image/inputs/update-lock and `make refresh-release`, with a signed Debian mirror, a snapshot archive and an npm registry on loopback."""
 
 import base64
 import email.utils
@@ -9,6 +9,7 @@ import http.server
 import io
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -215,6 +216,41 @@ def the_lock_returns_to_stable_when_that_has_caught_up(w: World) -> None:
     assert not w.fetches("3.6.6-1+deb13u1")
 
 
+MAKEFILE = """ARCH := amd64
+BUILD := build
+VERSION := $(shell image/version)
+export SOURCE_DATE_EPOCH := 315532800
+include image/release/release.mk
+release-architecture:
+\timage/inputs/fetch demo
+\timage/inputs/apt version demo | cat - build/deps/src/demo/version >$(ARTIFACT).tar
+"""
+
+
+def one_target_builds_a_release_again_with_current_packages(w: World) -> None:
+    """The archive of this release holds only the versions of a binary package and of a library."""
+    def output(*argv: str) -> str:
+        return subprocess.run(argv, cwd=w.dir, env=w.environment(), check=True, capture_output=True, text=True).stdout.strip()
+
+    def git(*words: str) -> str:
+        return output("git", "-c", "user.name=a", "-c", "user.email=a@example.net", *words)
+    write(w.dir / "Makefile", MAKEFILE.encode())
+    for script in "prerequisites", "sign-release":
+        write(w.dir / "image" / script, b"#!/bin/sh\n")
+    output("openssl", "genpkey", "-algorithm", "ed25519", "-out", "key.pem")
+    for words in ("init",), ("add", "Makefile", "image", ":!*.pyc"), ("commit", "-mrelease"):
+        git(*words)
+    assert re.fullmatch(re.escape(output("image/version")) + r"\.\d{14}", output("image/version", "--refresh"))
+    git("tag", "v0.5.0")
+    w.publish("3.6.9-1", changelog=f"{OLD} {NEW} {NEWER}")
+    output("make", "refresh-release", "RELEASE_KEY=key.pem")
+    archive, = (w.dir / "build").glob("keelson-*.tar")
+    assert re.fullmatch(r"keelson-0\.5\.1-0\.\d{14}\.tar", archive.name), archive
+    assert archive.read_text() == "3.6.9-1\n3.6.9-1\n"
+    assert "demo 3.6.9-1 " in output("tar", "-xOf", f"build/release/{archive.stem}-source.tar", f"{archive.stem}/image/deps.lock")
+    assert output("image/version", "--distinct") == "0.5.0"  # the checkout has not changed
+
+
 if __name__ == "__main__":
     isolation.leave_network()
     with tempfile.TemporaryDirectory() as tmp:  # gpg's agent exits when this is removed
@@ -222,4 +258,5 @@ if __name__ == "__main__":
                             a_dropped_version_comes_from_a_directory_or_the_snapshot_archive, an_altered_file_is_never_used,
                             one_command_updates_the_lock, an_altered_npm_package_is_never_used,
                             sid_is_pinned_only_for_fixes_that_stable_lacks, a_clone_builds_when_sid_has_moved_on,
-                            missing_fixes_are_named_and_stop_a_release, the_lock_returns_to_stable_when_that_has_caught_up], World(Path(tmp))))
+                            missing_fixes_are_named_and_stop_a_release, the_lock_returns_to_stable_when_that_has_caught_up,
+                            one_target_builds_a_release_again_with_current_packages], World(Path(tmp))))
