@@ -244,6 +244,8 @@ static void start_agent(void *ctx)
         .node_name = s->node_name,
         .version = keelson_version,
         .boot_id = r->facts.boot_id,
+        .kernel_release = r->facts.system.release,
+        .kernel_version = r->facts.system.version,
         .data_dir = s->data_dir,
         .appliance = s->appliance,
         .control_plane = s->with_control,

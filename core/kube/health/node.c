@@ -5,6 +5,7 @@
 
 #include "kube/health/devices.h"
 #include "kube/health/findings.h"
+#include "kube/health/kernel.h"
 #include "kube/health/paths.h"
 #include "kube/health/ports.h"
 #include "kube/health/processes.h"
@@ -328,6 +329,7 @@ static void check_current(struct health_report *r, const struct json *node,
             health_report_add(r, about(node, true, failure.reason, failure.since), "%s %s", name,
                               failure.text);
     check_software(r, node, machine);
+    health_kernel_check(r, node, machine);
     check_paths(r, node);
     check_hardware(r, node, machine);
     health_volume_encryption_check(r, node);

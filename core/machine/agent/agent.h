@@ -27,6 +27,7 @@ struct machine_agent_options {
     const char *node_name;
     const char *version; /* of this build */
     const char *boot_id;
+    const char *kernel_release, *kernel_version; /* as uname has them; or NULL */
     const char *data_dir;
     bool appliance;
     bool control_plane;

@@ -1,4 +1,4 @@
-/* Reports what cannot change while the process runs: release, platform, role and boot. */
+/* Reports what cannot change while the process runs: release, platform, role, boot and kernel. */
 #include "lib/base/limits.h"
 #include "machine/agent/parts.h"
 
@@ -12,6 +12,12 @@ static int start(struct machine_agent *agent, void **ret_self)
     machine_agent_set_status(agent, "controlPlane", json_new_bool(&a, o->control_plane));
     machine_agent_set_status(agent, "bootID", json_new_cstr(&a, o->boot_id));
     machine_agent_set_status(agent, "joined", o->joined ? json_new_bool(&a, true) : NULL);
+    if (o->kernel_release) {
+        struct json *kernel = json_new(&a, JSON_OBJECT);
+        json_set_cstr(&a, kernel, "release", o->kernel_release);
+        json_set_cstr(&a, kernel, "version", o->kernel_version);
+        machine_agent_set_status(agent, "kernel", kernel);
+    }
     *ret_self = NULL;
     return a.failed ? -E_NOMEM : 0;
 }

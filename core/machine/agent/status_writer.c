@@ -8,13 +8,15 @@ enum {
     RETRY_MIN_MS = 500,
     RETRY_MAX_MS = 60 * 1000,
     QUIET_FAILURES = 7,
-    CACHE_WAIT_MS = 10 * 1000
+    CACHE_WAIT_MS = 10 * 1000,
+    OFFER_AGAIN_MS = 3600 * 1000
 };
 
 struct member {
     struct list link;
     char *wanted;   /* as JSON; "null": absent */
     char *accepted; /* what the server stored for `wanted`, or NULL */
+    int64_t accepted_ms;
     bool in_flight; /* the request carries `wanted` */
     bool rejected;
     char name[];
@@ -146,6 +148,7 @@ static void accept_response(struct status_writer *w, struct str body)
             continue;
         mem_free(m->accepted);
         m->accepted = to_text(json_get(json_get(machine, "status"), m->name));
+        m->accepted_ms = loop_now_ms(w->loop);
     }
     if (revision_of(machine) != w->base_revision)
         wait_for_cache(w);
@@ -203,6 +206,13 @@ static struct json *creation(struct arena *a, const struct json *node)
     return machine;
 }
 
+static bool is_offered_again(const struct status_writer *w, const struct member *m)
+{
+    return m->accepted && cstr_eq(m->accepted, "null") &&
+           str_starts(str_of(m->wanted), STR("{\"")) &&
+           loop_now_ms(w->loop) - m->accepted_ms >= OFFER_AGAIN_MS;
+}
+
 /* NULL if nothing is due. */
 static struct json *update(struct status_writer *w, struct arena *a, const struct json *stored)
 {
@@ -217,7 +227,8 @@ static struct json *update(struct status_writer *w, struct arena *a, const struc
     LIST_EACH (m, &w->members, link) {
         const struct json *now = json_get(status, m->name);
         m->in_flight = !m->rejected && !(w->one_at_a_time && count) &&
-                       !is_text_of(a, m->wanted, now) && !is_text_of(a, m->accepted, now);
+                       !is_text_of(a, m->wanted, now) &&
+                       (!is_text_of(a, m->accepted, now) || is_offered_again(w, m));
         if (!m->in_flight)
             continue;
         struct json *value = from_text(a, m->wanted);

@@ -3,6 +3,7 @@
  *
  * A member is written only if the stored value is neither the wanted one nor what the API server
  * made of it. So a server that drops a field (an older one, or an empty string) causes no loop.
+ * An object that it drops whole is offered again each hour, since the server may be upgraded.
  * A member that the server rejects is logged and left out until it changes; it blocks no other.
  */
 #ifndef MACHINE_STATUS_WRITER_H

@@ -292,6 +292,12 @@ def without_controllers(h: Observed) -> None:
     expect("cgroup" not in pods.events(h, "node1", **{"involvedObject.kind": "Pod"}), "a pod without limits has the event")
 
 
+def old_kernel(h: Observed) -> None:
+    h.add_machine("old", 190)
+    text = h.health()[1]
+    expect(re.search("Note: old runs Linux 6.12.1 of .* older than six months.*make refresh-release", text), text)
+
+
 ON_OVERLAY = ('mkdir $DATA.work $DATA.lower; mount -t overlay -o lowerdir=$DATA.lower,upperdir=$DATA,workdir=$DATA.work overlay $DATA;'
               'exec "$0" "$@"')
 UFW = "iptables -A INPUT -i lo -j ACCEPT; iptables -A INPUT -i eth0 -j ACCEPT; iptables -P INPUT DROP"
@@ -361,6 +367,7 @@ FAULTS = [
     repaired("a deleted route", "node2", "ip route del 10.244.0.0/24"),
     repaired("disabled forwarding", "node2", "sysctl -w net.ipv4.ip_forward=0"),
 
+    Case("an appliance's old kernel is named", old_kernel, nodes=1),
     Case("missing cgroup controllers are named", without_controllers, nodes=1),
     unmounted("a CA bundle", "mount -t tmpfs empty /etc/ssl", "umount /etc/ssl"),
     unmounted("time zones", "mount -t tmpfs empty /usr/share/zoneinfo", "umount /usr/share/zoneinfo"),

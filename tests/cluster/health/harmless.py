@@ -103,6 +103,14 @@ def foreign_peer(h: Observed) -> None:
         h.observe(10)
 
 
+def other_kernels(h: Observed) -> None:
+    h.add_machine("recent", 175)
+    h.add_machine("host", 1000, appliance=False)
+    h.add_machine("ahead", 1000, synchronized=False)
+    text = h.health()[1]
+    expect("ahead: the clock is not synchronized" in text and "six months" not in text, text)
+
+
 def older_peer(h: Observed) -> None:
     roll_back(h, "node2")
     h.wait_healthy()
@@ -200,6 +208,7 @@ HARMLESS = [
     state("a worker behind NAT", is_no_dns_endpoint, SILENT_PEER_SECONDS, prepare=behind_nat, paths=("dns", "api")),
     state("a peer with the last release", older_peer, SILENT_PEER_SECONDS),
     Case("a peer without checks raises no alarm", foreign_peer, nodes=1),
+    Case("a recent kernel, a host's old kernel and a wrong clock get no note on kernels", other_kernels, nodes=1),
     state("the path to a node that is off", power_off, SILENT_PEER_SECONDS, "node2 is not Ready"),
     state("a suspended cluster", suspend, 20, "is not Ready", in_sample=True),
     state("a disk that has stalled", stall_disk, 20, nodes=1, prepare=own_disk),

@@ -111,6 +111,18 @@ class Observed(hosts.Hosts):
             alarms = [line for line in text.splitlines() if re.match("Problem: |Note: .* the process ", line)]
             expect(status == ("Problem: " in text) and all(re.search(allowed, line) for line in alarms), text)
 
+    def add_machine(self, name: str, kernel_days: int, appliance: bool = True, synchronized: bool = True) -> None:
+        """The objects of a Ready node with a kernel of this age. These tests have no appliance."""
+        date = time.strftime("%F", time.gmtime(time.time() - kernel_days * 86400))
+        ready = {"type": "Ready", "status": "True", "lastHeartbeatTime": time.strftime("%FT%TZ", time.gmtime())}
+        self.api().create(pods.thing("Node", name, status={"nodeInfo": {"kernelVersion": "6.12.1"}, "conditions": [ready]}))
+        self.api().create(pods.thing("NodeMachine", name, "machine.keelson.dev/v1alpha1"))
+        status = {"appliance": appliance, "clock": {"synchronized": synchronized},
+                  "kernel": {"release": "6.12.1", "version": f"#1 SMP PREEMPT_DYNAMIC Debian 6.12.1-1 ({date})"}}
+        self.api().text(f"/apis/machine.keelson.dev/v1alpha1/nodemachines/{name}/status", "PATCH", json.dumps({"status": status}),
+                        Content_Type="application/merge-patch+json", Impersonate_User=f"system:node:{name}",
+                        Impersonate_Group="system:nodes")
+
     def workload(self) -> dict[str, Any]:
         """What a finding must not change."""
         return {"taints": [taint for node in self.api().list("nodes") for taint in node["spec"].get("taints", [])],

@@ -116,6 +116,7 @@ def host_status(h: Cluster) -> None:
     same(got["metadata"]["ownerReferences"][0]["uid"], node["metadata"]["uid"])
     same((status["appliance"], status["bootID"]), (False, node["status"]["nodeInfo"]["bootID"]))
     same(f"Keelson {status['version']}", node["status"]["nodeInfo"]["osImage"])
+    same(status["kernel"], {"release": os.uname().release, "version": os.uname().version})
     same(status["hardware"]["cpu"]["threads"], os.sysconf("SC_NPROCESSORS_ONLN"))
     expect(status["hardware"]["memoryBytes"] > 1 << 27, status["hardware"])
     previous, newest = sorted(int(name[len("format-"):]) for name in os.listdir(h.host("node4").data) if name.startswith("format-"))

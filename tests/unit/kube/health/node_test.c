@@ -129,6 +129,43 @@ static void an_attached_volume_may_leave(void **state)
     expect_text(difference(health_node_baseline(&arena, node, san), HEALTHY, "{}"), "sdb");
 }
 
+#define KERNEL(date) "kernel: {release: 6.12.1, version: '#1 SMP Debian 6.12.1-1 " date "'}"
+#define ON_TIME      "clock: {synchronized: true}, "
+#define APPLIANCE    "appliance: true, " ON_TIME
+
+static void an_old_kernel_of_an_appliance_is_noted(void **state)
+{
+    static const char *const cases[][3] = {
+        {"6.12.1", APPLIANCE KERNEL("(2027-01-01)"), "one runs Linux 6.12.1 of 2027-01-01"},
+        {"6.12.1", APPLIANCE KERNEL("(2027-01-01)"), "make refresh-release"},
+        {"6.12.1", APPLIANCE KERNEL("(2027-01-03)"), ""},
+        {"6.12.1", APPLIANCE KERNEL("(2031-01-01)"), ""},
+        {"6.12.1", APPLIANCE KERNEL("(not a date)"), ""},
+        {"6.12.1", APPLIANCE KERNEL(""), ""},
+        {"6.12.1", APPLIANCE "version: 0.4.0", ""},
+        {"6.12.0", APPLIANCE KERNEL("(2027-01-01)"), ""},
+        {"6.12.1", "appliance: false, " ON_TIME KERNEL("(2020-01-01)"), ""},
+        {"6.12.1", "appliance: true, clock: {synchronized: false}, " KERNEL("(2020-01-01)"), ""},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct health_report r;
+        const char *message = "";
+        const struct json *node = node_with(
+            arena_printf(&arena,
+                         "{nodeInfo: {kernelVersion: %s}, conditions: [{type: Ready, status: "
+                         "'True', lastHeartbeatTime: '2027-07-04T00:00:00Z'}]}",
+                         cases[i][0]));
+        health_report_init(&r, &arena, INT64_MAX / 2); /* the reader's clock is far ahead */
+        health_node_check(&r, node, yaml(arena_printf(&arena, "{%s}", cases[i][1])));
+        for (const struct json *note = json_first(r.notes); note; note = note->next)
+            if (str_is(json_path_str(note, "reason"), "Old kernel"))
+                message = json_path_cstr(note, "message");
+        expect_text(message, cases[i][2]);
+        expect_text(health_report_first(&r), "");
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -136,6 +173,7 @@ int main(void)
         cmocka_unit_test(a_condition_from_before_a_rollback_does_not_count),
         cmocka_unit_test(devices_are_recognized_after_a_kernel_change),
         cmocka_unit_test(an_attached_volume_may_leave),
+        cmocka_unit_test(an_old_kernel_of_an_appliance_is_noted),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);
 }

@@ -109,6 +109,20 @@ static void a_field_that_an_older_server_drops_is_written_once(void **state)
     expect_silence(3600 * 1000);
 }
 
+static void a_dropped_object_is_offered_again_after_an_hour(void **state)
+{
+    (void)state;
+    want("new", "{\"a\":1}");
+    expect_write("{\"other\":1,\"new\":{\"a\":1}}", 200, object(1, "{\"other\":1}"));
+    expect_silence(3000 * 1000);
+    script_turn(&script, 700 * 1000);
+    write_due(NULL);
+    const char *both = "{\"other\":1,\"new\":{\"a\":1}}";
+    expect_write(both, 200, object(2, both));
+    cache(2, both);
+    expect_silence(7200 * 1000);
+}
+
 static void a_rejected_member_blocks_no_other(void **state)
 {
     (void)state;
@@ -140,6 +154,7 @@ int main(void)
         TEST(a_missing_object_is_created_with_its_owner),
         TEST(only_changes_are_written_and_other_members_stay),
         TEST(a_field_that_an_older_server_drops_is_written_once),
+        TEST(a_dropped_object_is_offered_again_after_an_hour),
         TEST(a_rejected_member_blocks_no_other),
         TEST(a_failed_write_is_repeated_after_a_delay_with_the_latest_value),
     };
