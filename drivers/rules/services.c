@@ -13,14 +13,16 @@
 #include "drivers/rules/services.h"
 
 #include "drivers/rules/elements.h"
+#include "drivers/rules/hairpin.h"
 #include "drivers/rules/ipvs_services.h"
 #include "drivers/rules/lb_chains.h"
 
 struct batch {
     struct elements elements;
+    struct hairpin hairpin;
     struct nft *n;
     const struct family *f;
-    const struct net_prefix *pods, *cluster;
+    const struct net_prefix *cluster;
     bool rebuild, has_ranges;
     struct map lb_chains; /* numbers of those that are known to be there */
     struct map visited;   /* the lists that this pass has put */
@@ -65,7 +67,7 @@ void services_put_frame(struct nft *n, const struct family *f, const struct net_
         nft_set(n, maps[i], match_target_type(f), f->n + 8, TYPE_MARK, 4);
     for (size_t i = 0; i < sizeof chains / sizeof chains[0]; i++)
         nft_chain(n, chains[i]);
-    nft_set(n, "hairpin", f->type << TYPE_BITS | f->type, 2 * f->n, 0, 0);
+    hairpin_put_sets(n, f);
     lb_chains_put_maps(n, f);
     put_lookups(n, f, pods, false);
     put_lookups(n, f, pods, true);
@@ -168,17 +170,6 @@ static void put_sources(struct batch *b, const struct rules_service *s)
     }
 }
 
-/* Only a pod of this node can be led back to itself here. Those are few, so none is removed. */
-static void put_hairpin(struct batch *b, const struct net_addr *backend)
-{
-    uint8_t key[2 * sizeof backend->ip];
-    if (b->elements.former || !b->pods->addr.family || !net_prefix_contains(b->pods, backend))
-        return;
-    memcpy(key, backend->ip, b->f->n);
-    memcpy(key + b->f->n, backend->ip, b->f->n);
-    nft_element(b->n, "hairpin", key, 2 * (size_t)b->f->n, NULL, 0, NULL);
-}
-
 /* FNV-1a, which is the same after a restart; the next free number if that one is taken. */
 static uint32_t take_tag(struct batch *b, struct map *taken, struct str backend)
 {
@@ -212,9 +203,8 @@ static void put_list(struct batch *b, const struct rules_service *s, enum rules_
         const uint32_t key[] = {s->list_ids[which], of_tags ? i : tag};
         if (of_tags)
             elements_put(&b->elements, "tags", str_make(key, sizeof key), bytes_of(&tag));
-        else if (uses_ipvs(s, which) ||
-                 elements_put(&b->elements, "backends", str_make(key, sizeof key), backend))
-            put_hairpin(b, &at[i]);
+        else if (!uses_ipvs(s, which))
+            elements_put(&b->elements, "backends", str_make(key, sizeof key), backend);
     }
     map_done(&tags, NULL);
 }
@@ -238,6 +228,16 @@ static void put_backends(struct batch *b, const struct rules_service *s)
         put_list(b, s, which, false);
         if (s->affinity_s && !uses_ipvs(s, which))
             put_list(b, s, which, true);
+    }
+}
+
+static void put_hairpins(struct batch *b, const struct rules_service *s)
+{
+    for (enum rules_list which = RULES_BACKENDS; which <= RULES_INSIDE; which++) {
+        const struct net_addr *at = rules_items(s, which).at;
+        const size_t count = visit(b, s, which) ? rules_items(s, which).count : 0;
+        for (size_t i = 0; i < count; i++)
+            hairpin_put(&b->hairpin, s->list_ids[which], &at[i], b->elements.former);
     }
 }
 
@@ -294,11 +294,12 @@ uint64_t services_shape(const struct rules_service *s)
 void services_put(struct nft *n, const struct family *f, const struct rules_table *t, bool rebuild)
 {
     /* Map by map, since consecutive elements of one map share a message. */
-    static put_fn *const passes[] = {put_sources,        put_outside,     put_inside,  put_list_id,
-                                     put_inside_list_id, put_affinity_id, put_backends};
+    static put_fn *const passes[] = {put_sources,  put_outside,        put_inside,
+                                     put_list_id,  put_inside_list_id, put_affinity_id,
+                                     put_backends, put_hairpins};
     struct batch b = {.n = n,
                       .f = f,
-                      .pods = &t->pods[f->number == 6],
+                      .hairpin = {.n = n, .f = f, .pods = &t->pods[f->number == 6]},
                       .cluster = &t->cluster[f->number == 6],
                       .rebuild = rebuild};
     for (size_t i = 0; i < sizeof passes / sizeof passes[0]; i++) {
@@ -308,6 +309,7 @@ void services_put(struct nft *n, const struct family *f, const struct rules_tabl
         put_each(&b, passes[i], t->services, t->service_count);
         elements_finish(&b.elements);
     }
+    hairpin_finish(&b.hairpin);
     map_done(&b.staying, NULL);
     map_done(&b.lb_chains, NULL);
 }

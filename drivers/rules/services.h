@@ -4,7 +4,7 @@
 
 #include "drivers/rules/match.h"
 
-/* The chains "dispatch" and "refuse" with their maps, and the set "hairpin". pods: this node's. */
+/* The chains "dispatch" and "refuse" with their maps, and hairpin.h's sets. pods: this node's. */
 void services_put_frame(struct nft *n, const struct family *f, const struct net_prefix *pods);
 /* The difference between t->former and t->services. rebuild: this batch has emptied the table. A
  * lack of memory fails the batch. */

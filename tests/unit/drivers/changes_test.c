@@ -191,6 +191,43 @@ static void a_change_costs_the_same_among_many_backends(void **state)
     assert_in_range(apply(&larger, 1, &large), 1, of_two); /* no new pick, and no flow is read */
 }
 
+static int count_element(void *count, const struct nft_element *e)
+{
+    (void)e;
+    ++*(int *)count;
+    return 0;
+}
+
+/* Applies a change on a node that has all backends, and returns the size of its set `hairpin`. */
+static int hairpins_after(const struct rules_service *former, const struct rules_service *s,
+                          bool partial)
+{
+    struct rules_table t = {.services = s,
+                            .service_count = s != NULL,
+                            .partial = partial,
+                            .former = former,
+                            .former_count = former != NULL};
+    struct err err = {0};
+    int count = 0;
+    t.pods[family == 6] = (struct net_prefix){backends[0], family == 6 ? 120 : 24};
+    if (rules_apply(with_rule_ids(&t), NULL, &err) < 0 ||
+        nft_element_each(family, "keelson", "hairpin", count_element, &count, &err) < 0)
+        fail_msg("%s", err.text);
+    return count;
+}
+
+static void a_hairpin_goes_with_the_last_service_of_its_pod(void **state)
+{
+    const struct rules_service five = service(0, 5), two = service(0, 2), other = service(1, 3);
+    (void)state;
+    assert_int_equal(hairpins_after(NULL, &five, false), 5);
+    assert_int_equal(hairpins_after(NULL, &other, true), 5);
+    assert_int_equal(hairpins_after(NULL, &other, true), 5); /* as for a second address of it */
+    assert_int_equal(hairpins_after(&five, &two, true), 3);
+    assert_int_equal(hairpins_after(&other, NULL, true), 2);
+    assert_int_equal(hairpins_after(&two, NULL, true), 0);
+}
+
 static size_t enforce(const struct policy_table t)
 {
     struct err err = {0};
@@ -378,6 +415,7 @@ int main(void)
         T(a_change_costs_the_same_among_many_services_clients_and_flows),
         T(a_change_costs_the_same_among_many_backends),
         T(a_change_costs_the_same_among_many_policies_and_peers),
+        T(a_hairpin_goes_with_the_last_service_of_its_pod),
         T(each_of_many_backends_gets_its_share),
         T(only_the_clients_of_a_backend_that_goes_are_moved),
         T(the_addresses_of_a_port_share_their_backends_and_clients),
