@@ -22,8 +22,8 @@ enum { CLASSES = 31, KEPT_BYTES = 2048 * 1024 /* a thread, all classes */ };
 /* A process that holds a large cluster has hundreds of requests under way, and keeps more. So does one that
  * calls mem_cache_trim. */
 enum { LARGE_LIVE = 150 * 1000, LARGE_KEPT_BYTES = 32 * 1024 * 1024, KEPT_A_CLASS = 64 };
-/* It also takes blocks of some KB from slabs: musl's sizes waste a tenth of each pod, while slabs of many sizes
- * would waste more in a small process. */
+/* Its blocks of some KB also come in finer steps. Four sizes to each power of two waste a tenth of each pod,
+ * while slabs of many sizes would waste more in a small process. */
 enum { SMALL_BYTES = 1024, LARGE_STEP = 64 };
 
 struct kept {
@@ -74,13 +74,6 @@ void mem_cache_trim(void)
 {
 }
 #else
-static void *small(size_t size)
-{
-    if (size <= SMALL_BYTES)
-        return slab_take(size);
-    return size <= SLAB_MOST && (int64_t)live > LARGE_LIVE ? slab_take((size + LARGE_STEP - 1) / LARGE_STEP * LARGE_STEP) : NULL;
-}
-
 /* musl's sizes in units of 16 bytes, of which it needs 4 itself, and two that it maps directly. */
 static const uint16_t units[CLASSES] = {63,   72,   84,   102,  127,  146,  170,  204,  255,  292,  340,
                                         409,  511,  584,  682,  818,  1023, 1169, 1364, 1637, 2047, 2340,
@@ -108,6 +101,17 @@ static unsigned class_of(size_t size)
     for (unsigned step = 16; step; step /= 2)
         class += bytes_of(class + step - 1) < size ? step : 0;
     return size > bytes_of(0) ? class : CLASSES;
+}
+
+/* Not from musl, which cannot release the free pages between blocks that are in use. */
+static void *small(size_t size)
+{
+    if (size <= SMALL_BYTES)
+        return slab_take(size);
+    if (size > SLAB_MOST)
+        return NULL;
+    const size_t step = (int64_t)live > LARGE_LIVE ? LARGE_STEP : ((size_t)1 << 61) >> __builtin_clzl(size - 1);
+    return slab_take((size + step - 1) & -step);
 }
 
 static struct head *head_of(void *p)
@@ -228,11 +232,19 @@ static void *large_resize(void *p, size_t size)
     return q;
 }
 
+/* musl keeps a block's pages until its whole group is free. */
+static void free_with_pages(struct head *h)
+{
+    slab_release_pages(h + 1, h->size);
+    free(h);
+}
+
 void mem_cache_release(void)
 {
     for (unsigned class = 0; class < CLASSES; class++)
         while (kept.count[class])
-            free(take(class));
+            free_with_pages(take(class));
+    slab_trim();
 }
 
 void mem_cache_trim(void)
@@ -240,7 +252,7 @@ void mem_cache_trim(void)
     kept.trims = true;
     for (unsigned class = 0; class < CLASSES; class++) {
         for (unsigned n = kept.unused[class]; n && kept.bytes > KEPT_BYTES; n--)
-            free(take(class));
+            free_with_pages(take(class));
         kept.unused[class] = kept.count[class];
     }
 }

@@ -1,16 +1,21 @@
 /*
  * See slab.h. One range of addresses is reserved at the first use and cut into slabs of SLAB_BYTES; its
  * front holds a head for each. Memory is only used where it is touched. A slab with no block in use goes
- * to `spare`, where any size may take it, and beyond SPARE_KEPT of them its pages go back to the kernel.
+ * to `spare`, where any size may take it. Beyond SPARE_KEPT of them, or if it stays unused between two trims,
+ * its pages go back to the kernel, and it goes to `cold`.
+ *
+ * A few blocks that outlive a burst would keep all its slabs. So a trim also releases the free pages of
+ * slabs that are in use. The blocks on such a page leave `given`, and return once that is empty.
  *
  * Invariants
- *  1. A slab is in `partial` of its class if and only if it has room, and is not spare.
+ *  1. A slab is in `partial` of its class if and only if it has room, and is neither spare nor cold.
  *  2. Only the owner's thread writes heads; others push what they give back onto `foreign`.
  */
 #include "lib/base/slab.h"
 
 #include <stdatomic.h>
 #include <stdint.h>
+#include <sys/auxv.h>
 #include <sys/mman.h>
 
 #include "lib/base/assert.h"
@@ -24,17 +29,21 @@ enum {
     CLASSES = SLAB_MOST / STEP,
     SLAB_BYTES = 64 * 1024,
     OPEN_BYTES = 1024 * 1024, /* made usable at once */
-    SPARE_KEPT = 16,
+    SPARE_KEPT = 64,
+    PAGE_BYTES = 4096,
+    PAGES = SLAB_BYTES / PAGE_BYTES,
+    THINNED_MAX = 512, /* slabs in one trim */
 };
 
 struct slab {
     void *given;     /* blocks given back, each holding the next */
     uint32_t fresh;  /* bytes that have been in use; behind them nothing was touched */
     uint32_t in_use; /* blocks */
-    uint32_t next, previous; /* of partial or spare; 0: none */
+    uint32_t next, previous; /* of partial, spare or cold; 0: none */
     uint32_t inverse; /* 2^32 / size, rounded up */
     uint16_t size;   /* of a block */
-    bool cold;       /* its pages went back */
+    uint16_t released; /* a bit for each page */
+    int32_t slack;     /* slack_of, when it was last thinned */
 };
 
 static struct {
@@ -42,7 +51,8 @@ static struct {
     struct slab *heads;
     uint32_t first, open, end; /* slabs: that can be used, that were used, that can be touched */
     uint32_t partial[CLASSES];
-    uint32_t spare, spare_count;
+    uint32_t spare, spare_count, cold;
+    uint32_t spare_unused; /* the lowest count since the last trim */
     bool refused;
 } pool;
 
@@ -106,7 +116,10 @@ static uint32_t slab_new(uint32_t size)
     uint32_t at = pool.spare;
     if (at) {
         drop(&pool.spare, at);
-        pool.spare_count -= !pool.heads[at].cold;
+        if (--pool.spare_count < pool.spare_unused)
+            pool.spare_unused = pool.spare_count;
+    } else if ((at = pool.cold)) {
+        drop(&pool.cold, at);
     } else {
         if (pool.open == RANGE_BYTES / SLAB_BYTES)
             return 0;
@@ -125,14 +138,58 @@ static uint32_t slab_new(uint32_t size)
 
 static bool is_full(const struct slab *s)
 {
-    return !s->given && s->fresh + s->size > SLAB_BYTES;
+    return !s->given && !s->released && s->fresh + s->size > SLAB_BYTES;
+}
+
+static unsigned pages_of(const struct slab *s, uint32_t offset)
+{
+    return (2u << (offset + s->size - 1) / PAGE_BYTES) - (1u << offset / PAGE_BYTES);
 }
 
 /* The product wraps to less than `inverse` only for multiples of the size. */
 static bool is_block_of(const struct slab *s, const void *p)
 {
     const uint32_t offset = (uintptr_t)p % SLAB_BYTES;
-    return s->in_use > 0 && offset < s->fresh && offset * s->inverse < s->inverse;
+    return s->in_use > 0 && offset < s->fresh && offset * s->inverse < s->inverse &&
+           !(s->released && s->released & pages_of(s, offset));
+}
+
+void slab_release_pages(void *p, size_t size)
+{
+    const uintptr_t page = getauxval(AT_PAGESZ);
+    const uintptr_t from = ((uintptr_t)p + page - 1) & -page, to = ((uintptr_t)p + size) & -page;
+    if (from < to)
+        (void)madvise((void *)from, to - from, MADV_DONTNEED); /* or else they stay */
+}
+
+static void link_block(uint32_t at, uint32_t offset)
+{
+    struct slab *s = &pool.heads[at];
+    char *p = bytes_of(at) + offset;
+    sanitizer_unpoison(p, s->size);
+    free_list_link((void *)p, s->given);
+    sanitizer_poison(p, s->size);
+    s->given = p;
+}
+
+/* Takes released pages into use again, until there is a block to give. */
+static __attribute__((noinline)) void reclaim(uint32_t at)
+{
+    struct slab *s = &pool.heads[at];
+    s->slack = 0;
+    while (!s->given) {
+        const uint32_t start = (uint32_t)__builtin_ctz(s->released) * PAGE_BYTES;
+        s->released &= s->released - 1;
+        for (uint32_t offset = start - start % s->size; offset < start + PAGE_BYTES; offset += s->size)
+            if (!(s->released & pages_of(s, offset)))
+                link_block(at, offset);
+    }
+}
+
+static void make_cold(uint32_t at)
+{
+    slab_release_pages(bytes_of(at), SLAB_BYTES);
+    push(&pool.cold, at);
 }
 
 static void give(void *p)
@@ -149,10 +206,11 @@ static void give(void *p)
     if (--s->in_use > 0 || (*partial == at && !s->next)) /* the last one with room stays */
         return;
     drop(partial, at);
-    if (pool.spare_count < SPARE_KEPT)
-        pool.spare_count++;
-    else
-        s->cold = madvise(bytes_of(at), SLAB_BYTES, MADV_DONTNEED) == 0;
+    if (pool.spare_count == SPARE_KEPT) {
+        make_cold(at);
+        return;
+    }
+    pool.spare_count++;
     push(&pool.spare, at);
 }
 
@@ -188,6 +246,8 @@ void *slab_take(size_t size)
             return NULL;
     }
     struct slab *s = &pool.heads[at];
+    if (!s->given && s->released)
+        reclaim(at);
     void *p = s->given;
     if (p) {
         sanitizer_unpoison(p, rounded);
@@ -203,6 +263,62 @@ void *slab_take(size_t size)
     if (is_full(s))
         drop(partial, at);
     return p;
+}
+
+/* About the bytes that it has in memory beyond its blocks in use. */
+static int32_t slack_of(const struct slab *s)
+{
+    return (int32_t)s->fresh - __builtin_popcount(s->released) * PAGE_BYTES - (int32_t)(s->in_use * s->size);
+}
+
+/* Releases its pages without a block in use. The lowest blocks are then taken first. */
+static void thin(uint32_t at)
+{
+    struct slab *s = &pool.heads[at];
+    bool is_free[SLAB_BYTES / STEP] = {0};
+    for (char *p; (p = s->given);) {
+        sanitizer_unpoison(p, s->size);
+        s->given = free_list_unlink((void *)p);
+        sanitizer_poison(p, s->size);
+        is_free[(size_t)(p - bytes_of(at)) / STEP] = true;
+    }
+    unsigned unused = (1u << s->fresh / PAGE_BYTES) - 1;
+    for (uint32_t offset = 0; offset < s->fresh; offset += s->size)
+        if (!is_free[offset / STEP] && !(s->released & pages_of(s, offset)))
+            unused &= ~pages_of(s, offset);
+    for (unsigned page = 0, run = 0; page <= PAGES; page++) {
+        const bool goes = (unused & ~s->released) >> page & 1;
+        if (!goes && run)
+            slab_release_pages(bytes_of(at) + (page - run) * PAGE_BYTES, run * PAGE_BYTES);
+        run = goes ? run + 1 : 0;
+    }
+    s->released = (uint16_t)unused;
+    for (uint32_t offset = s->fresh; offset;)
+        if (is_free[(offset -= s->size) / STEP] && !(s->released & pages_of(s, offset)))
+            link_block(at, offset);
+    s->slack = slack_of(s);
+}
+
+void slab_trim(void)
+{
+    if (!owner)
+        return;
+    take_back_foreign();
+    const uint32_t used = pool.spare_count - pool.spare_unused; /* the first of the list */
+    for (uint32_t at = pool.spare, next, i = 0; at; at = next) {
+        next = pool.heads[at].next;
+        if (i++ < used)
+            continue;
+        drop(&pool.spare, at);
+        make_cold(at);
+    }
+    pool.spare_count = pool.spare_unused = used;
+    for (uint32_t class = 0, left = THINNED_MAX; class < CLASSES; class++)
+        for (uint32_t at = pool.partial[class]; at && left; at = pool.heads[at].next)
+            if (slack_of(&pool.heads[at]) > pool.heads[at].slack) {
+                thin(at);
+                left--;
+            }
 }
 
 bool slab_has(const void *p)

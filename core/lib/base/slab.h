@@ -19,5 +19,10 @@ void *slab_take(size_t size);
 bool slab_has(const void *p); /* p came from slab_take */
 size_t slab_size(const void *p); /* what the block holds: at least what was asked for */
 void slab_give(void *p);
+/* Gives the kernel the pages that hold no block, but for empty slabs that were used since the last call.
+ * Does nothing on other threads than the owner. */
+void slab_trim(void);
+/* The same for the whole pages within any memory, whose content is lost. */
+void slab_release_pages(void *p, size_t size);
 
 #endif

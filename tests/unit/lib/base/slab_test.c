@@ -7,6 +7,8 @@
 
 #include <pthread.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 #include "lib/base/prng.h"
 #include "lib/base/slab.h"
@@ -83,6 +85,55 @@ static void memory_is_used_again_for_other_sizes(void **state)
     assert_true(most - least < 32 * 1024 * 1024); /* all sizes one after the other were 110 MB */
 }
 
+static size_t resident_blocks(const struct block *all, size_t count)
+{
+    const uintptr_t page = (uintptr_t)sysconf(_SC_PAGESIZE);
+    size_t found = 0;
+    for (size_t at = 0; at < count; at++) {
+        unsigned char resident;
+        assert_int_equal(mincore((void *)((uintptr_t)all[at].p & -page), 1, &resident), 0);
+        found += resident & 1;
+    }
+    return found;
+}
+
+static void the_survivors_of_a_burst_keep_only_their_pages(void **state)
+{
+    enum { COUNT = 1000 };
+    static struct block burst[COUNT];
+    (void)state;
+    for (size_t at = 0; at < COUNT; at++)
+        take(at, 1200);
+    memcpy(burst, blocks, sizeof burst);
+    for (size_t at = 0; at < COUNT; at++)
+        if (at % 40 || at > COUNT / 2)
+            give(at);
+    slab_trim();
+    slab_trim();
+    if (sysconf(_SC_PAGESIZE) == 4096)
+        assert_in_range(resident_blocks(burst, COUNT), 1, COUNT / 8);
+    for (size_t at = 0; at <= COUNT / 2; at += 40)
+        give(at);
+}
+
+static void blocks_keep_their_bytes_across_trims(void **state)
+{
+    static const size_t sizes[] = {16, 208, 1200, 4096, 5120, SLAB_MOST};
+    struct prng r;
+    (void)state;
+    prng_init(&r, 7);
+    for (int round = 0; round <= 40; round++, slab_trim()) {
+        const uint64_t percent = round == 40 ? 0 : round % 2 ? 3 : prng_next(&r) % 101;
+        for (size_t at = 0; at < 1000; at++) {
+            const bool wanted = prng_next(&r) % 100 < percent;
+            if (blocks[at].p && !wanted)
+                give(at);
+            else if (!blocks[at].p && wanted)
+                take(at, sizes[prng_next(&r) % (sizeof sizes / sizeof sizes[0])]);
+        }
+    }
+}
+
 static void too_large_a_block_is_refused(void **state)
 {
     int here;
@@ -133,6 +184,8 @@ int main(void)
         cmocka_unit_test(memory_is_used_again_for_other_sizes),
         cmocka_unit_test(too_large_a_block_is_refused),
         cmocka_unit_test(another_thread_gives_back_what_it_was_handed),
+        cmocka_unit_test(the_survivors_of_a_burst_keep_only_their_pages),
+        cmocka_unit_test(blocks_keep_their_bytes_across_trims),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
