@@ -67,10 +67,8 @@ static void close_gaps(struct history *h)
     h->end = to - h->staged;
 }
 
-int history_reserve(struct history *h, uint64_t more)
+static int resize(struct history *h, uint64_t more)
 {
-    if (h->end + h->staged + more <= h->capacity)
-        return 0;
     close_gaps(h);
     const size_t capacity = (h->end + h->staged + more) * 5 / 4 + 64;
     struct history_entry *entries = mem_realloc(h->entries, capacity * sizeof *entries);
@@ -79,6 +77,11 @@ int history_reserve(struct history *h, uint64_t more)
     h->entries = entries;
     h->capacity = capacity;
     return 0;
+}
+
+int history_reserve(struct history *h, uint64_t more)
+{
+    return h->end + h->staged + more <= h->capacity ? 0 : resize(h, more);
 }
 
 void history_stage(struct history *h, struct store_event e)
@@ -127,15 +130,16 @@ void history_publish(struct history *h)
     }
 }
 
-static void mark(struct history *h, int64_t now_ms)
+bool history_age_mark(struct history_age *a, int64_t age_ms, uint64_t next, int64_t now_ms)
 {
-    if (now_ms - h->marks[(h->mark + HISTORY_MARKS - 1) % HISTORY_MARKS].at_ms < h->age_ms / HISTORY_MARKS)
-        return;
+    if (now_ms - a->marks[(a->mark + HISTORY_MARKS - 1) % HISTORY_MARKS].at_ms < age_ms / HISTORY_MARKS)
+        return false;
     for (unsigned i = 0; i < HISTORY_MARKS; i++)
-        if (now_ms - h->marks[i].at_ms >= h->age_ms && h->marks[i].next > h->old)
-            h->old = h->marks[i].next;
-    h->marks[h->mark] = (struct history_mark){now_ms, h->next};
-    h->mark = (h->mark + 1) % HISTORY_MARKS;
+        if (now_ms - a->marks[i].at_ms >= age_ms && a->marks[i].next > a->reached)
+            a->reached = a->marks[i].next;
+    a->marks[a->mark] = (struct history_mark){now_ms, next};
+    a->mark = (a->mark + 1) % HISTORY_MARKS;
+    return true;
 }
 
 static bool drop_oldest(struct history *h, struct history_partition *p, uint64_t pinned)
@@ -173,13 +177,27 @@ static bool oldest_is_due(const struct history *h)
 {
     if (!h->age_ms)
         return h->count > h->max_events;
-    return (h->count > h->max_events || h->bytes > h->max_bytes) && h->entries[h->begin].event.sequence < h->old;
+    return (h->count > h->max_events || h->bytes > h->max_bytes) && h->entries[h->begin].event.sequence < h->old.reached;
+}
+
+static void drop_by_age(struct history *h, uint64_t pinned)
+{
+    for (struct history_partition *p = h->unsorted.next; p; p = p->next)
+        while (p->bytes && p->name.p[0] == '/') {
+            const struct history_age *age = p->bytes > HISTORY_QUIET_BYTES ? &h->old : &h->expired;
+            if (h->entries[p->oldest].event.sequence >= age->reached || !drop_oldest(h, p, pinned))
+                break;
+        }
+    if (!h->staged && h->capacity > 2 * h->count + 128)
+        (void)resize(h, 0); /* or else it stays larger */
 }
 
 void history_trim(struct history *h, uint64_t pinned, int64_t now_ms)
 {
-    if (h->age_ms)
-        mark(h, now_ms);
+    if (h->age_ms && history_age_mark(&h->old, h->age_ms, h->next, now_ms)) {
+        history_age_mark(&h->expired, HISTORY_QUIET_AGES * h->age_ms, h->next, now_ms);
+        drop_by_age(h, pinned);
+    }
     while (oldest_is_due(h)) {
         const struct history_entry *e = &h->entries[h->begin];
         if (!drop_oldest(h, e->partition, pinned))

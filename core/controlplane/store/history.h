@@ -5,7 +5,11 @@
  * Keys are partitioned by /GROUP/RESOURCE/, or else by their first byte. Each partition records what
  * it has lost, so a watch expires only if events of its own resource are gone. Beyond max_bytes, the
  * largest partition loses its oldest events. Beyond max_events, the oldest of all go, unless they are
- * younger than age_ms. The newest revision, and what a watch still needs (`pinned`), always stay.
+ * younger than age_ms.
+ *
+ * With an age_ms, a resource also loses the events that are older, down to HISTORY_QUIET_BYTES, and
+ * after HISTORY_QUIET_AGES times as long the rest. Other keys, such as those of etcd's clients, do not.
+ * The newest revision, and what a watch still needs (`pinned`), always stay.
  */
 #ifndef STORE_HISTORY_H
 #define STORE_HISTORY_H
@@ -13,6 +17,7 @@
 #include "lib/base/map.h"
 #include "controlplane/store/store.h"
 
+enum { HISTORY_QUIET_BYTES = 32 * 1024, HISTORY_QUIET_AGES = 9 };
 enum { HISTORY_MARKS = 16, HISTORY_LARGE_BYTES = 64 * 1024, HISTORY_BURST_MAX_BYTES = 48 * 1024 * 1024 };
 
 struct history_partition {
@@ -29,6 +34,20 @@ struct history_entry {
     size_t later;                        /* position of the partition's next event */
 };
 
+/* Tells which events have reached an age, without a time in each. */
+struct history_age {
+    /* How far the history had come at some times, each a HISTORY_MARKS-th of the age or more after the one before. */
+    struct history_mark {
+        int64_t at_ms;
+        uint64_t next;
+    } marks[HISTORY_MARKS];
+    unsigned mark;    /* the oldest */
+    uint64_t reached; /* by the events before this sequence */
+};
+
+/* Notes that the events before `next` exist by now. False: the last mark is too recent for another. */
+bool history_age_mark(struct history_age *a, int64_t age_ms, uint64_t next, int64_t now_ms);
+
 struct history {
     struct history_entry *entries;
     size_t begin, end, capacity; /* published: [begin, end) */
@@ -41,13 +60,7 @@ struct history {
     int64_t age_ms;
     struct map partitions;
     struct history_partition unsorted; /* heads their list; takes keys for which none could be made */
-    /* How far the history had come at some times, each age_ms / HISTORY_MARKS or more after the one before. */
-    struct history_mark {
-        int64_t at_ms;
-        uint64_t next;
-    } marks[HISTORY_MARKS];
-    unsigned mark; /* the oldest */
-    uint64_t old;  /* events before it are older than age_ms */
+    struct history_age old, expired; /* age_ms, and HISTORY_QUIET_AGES times that */
     int64_t compacted; /* all events after this revision are here */
     int64_t aged;      /* the last revision that was dropped as the oldest of all */
 };
@@ -60,7 +73,7 @@ int history_reserve(struct history *h, uint64_t more) MUST_CHECK;
 void history_stage(struct history *h, struct store_event e);
 void history_unstage(struct history *h); /* drops all staged */
 void history_publish(struct history *h); /* staged ones become part of it */
-/* Drops old events beyond the caps, none at or behind sequence `pinned`. */
+/* Drops events by age and beyond the caps, none at or behind sequence `pinned`. What was reserved may go. */
 void history_trim(struct history *h, uint64_t pinned, int64_t now_ms);
 
 /* The first event that is kept from that sequence on, or NULL. */

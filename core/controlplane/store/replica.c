@@ -365,6 +365,15 @@ static bool is_awaited(const struct store *s, uint64_t index)
     return false;
 }
 
+/* An old entry stays only at a leader, and only while a member lacks it. */
+static bool has_aged_out(const struct store *s, uint64_t index)
+{
+    bool aged = index < s->kept_age.reached;
+    for (uint32_t i = 0; aged && s->raft.role == RAFT_LEADER && i < s->raft.peer_count; i++)
+        aged = s->raft.peers[i].match >= index;
+    return aged;
+}
+
 /* What is applied leaves memory, but for what replicas that lag may still want. */
 static uint64_t compact_to(struct store *s)
 {
@@ -373,7 +382,10 @@ static uint64_t compact_to(struct store *s)
         return s->applied;
     }
     uint64_t to = s->raft.log.base_index;
-    while (to < s->applied && (s->kept_bytes > KEEP_BYTES || s->applied - to > KEEP_ENTRIES) &&
+    if (s->o.history_age_ms)
+        history_age_mark(&s->kept_age, s->o.history_age_ms, s->applied, loop_now_ms(s->o.loop));
+    while (to < s->applied &&
+           (s->kept_bytes > KEEP_BYTES || s->applied - to > KEEP_ENTRIES || has_aged_out(s, to + 1)) &&
            !is_awaited(s, to + 1)) {
         const struct raft_entry *e = raft_entry_at(&s->raft, ++to);
         uint64_t cost = sizeof(*e) + e->size;

@@ -109,6 +109,7 @@ struct store {
     struct raft_actions actions;
     uint64_t apply_to;
     uint64_t kept_bytes; /* of applied entries still in raft's log */
+    struct history_age kept_age; /* of those, by index */
     struct worker worker;
     struct queued *queue; /* for the log, not yet given to the worker; with references */
     size_t queue_count, queue_capacity, queue_bytes;

@@ -237,14 +237,48 @@ static void a_quiet_resource_keeps_its_history_beside_a_busy_one(void **state)
     }
 }
 
-static void happen(struct history *h, int64_t revision, size_t size)
+static void happen_to(struct history *h, struct str key, int64_t revision, size_t size)
 {
     static const char bytes[4096];
     struct store_event e = {.revision = revision};
-    assert_int_equal(store_value_new(STR("k"), str_make(bytes, size), NULL, &e.previous), 0);
+    assert_int_equal(store_value_new(key, str_make(bytes, size), NULL, &e.previous), 0);
     assert_int_equal(history_reserve(h, 1), 0);
     history_stage(h, e);
     history_publish(h);
+}
+
+static void happen(struct history *h, int64_t revision, size_t size)
+{
+    happen_to(h, STR("k"), revision, size);
+}
+
+static void old_events_go_first_from_busy_resources(void **state)
+{
+    const struct str quiet = STR("/g/quiet/"), busy = STR("/g/busy/"), etcd = STR("E");
+    const int64_t age_ms = 64 * 1000;
+    struct history h;
+    int64_t revision = 0, now = 0;
+    (void)state;
+    history_init(&h, &(struct store_options){.history_revisions = 10000, .history_bytes = 1 << 24, .history_age_ms = age_ms}, 0);
+    happen_to(&h, quiet, ++revision, 1000);
+    while (revision < 1000)
+        happen_to(&h, revision < 100 ? etcd : busy, revision + 1, 4096), revision++;
+    happen_to(&h, STR("/g/last/"), ++revision, 10);
+    for (; now < age_ms; now += 1000)
+        history_trim(&h, UINT64_MAX, now);
+    assert_int_equal(h.count, revision);
+    for (; now < (HISTORY_QUIET_AGES - 1) * age_ms; now += 1000)
+        history_trim(&h, UINT64_MAX, now);
+    assert_in_range(history_compacted(&h, busy), 990, 999);
+    assert_int_equal(history_compacted(&h, quiet), 0);
+    assert_in_range(h.capacity, h.count, 3 * h.count);
+    for (; now < (HISTORY_QUIET_AGES + 2) * age_ms; now += 1000)
+        history_trim(&h, UINT64_MAX, now);
+    assert_int_equal(history_compacted(&h, busy), 1000);
+    assert_int_equal(history_compacted(&h, quiet), 1); /* a watch that has seen it goes on */
+    assert_int_equal(history_compacted(&h, STR("/g/unchanged/")), 0);
+    assert_int_equal(history_compacted(&h, etcd), 0);
+    history_done(&h);
 }
 
 static void young_events_are_kept_beyond_the_number(void **state)
@@ -292,6 +326,7 @@ int main(void)
         T(each_class_gets_its_part_of_the_reserve),
         T(concurrent_writes_leave_the_reserve_alone),
         T(the_largest_resources_and_their_namespaces_are_named),
+        cmocka_unit_test(old_events_go_first_from_busy_resources),
         T(a_quiet_resource_keeps_its_history_beside_a_busy_one),
         cmocka_unit_test(young_events_are_kept_beyond_the_number),
         cmocka_unit_test(size_bounds_young_events_too),
