@@ -25,6 +25,7 @@
 #include "controlplane/api/auth/revocations.h"
 #include "controlplane/api/auth/issuer.h"
 #include "controlplane/api/auth/signing/token_usage.h"
+#include "controlplane/api/auth/webhook/webhooks.h"
 #include "controlplane/api/metrics/handlers.h"
 #include "controlplane/api/envtest.h"
 #include "controlplane/api/flow/flow.h"
@@ -52,7 +53,7 @@
 
 enum {
     TICK_MS = 1000,
-    MANAGED_MEMO_MS = 10 * 1000, /* then it is emptied, so that an idle server holds little */
+    MANAGED_MEMO_MS = 10 * 1000, /* then it and other caches are emptied, so that an idle server holds little */
     REQUEST_MOST_MS = 60 * 1000, /* upstream's request-timeout */
 };
 
@@ -63,6 +64,8 @@ static void on_tick(void *ctx)
     list_items_expire(api, false);
     if (loop_now_ms(api->loop) >= api->managed_memo_until_ms) {
         managed_memo_clear(&api->managed_memo);
+        frames_free(api);
+        auth_webhooks_expire(api->auth_webhooks, loop_now_ms(api->loop));
         api->managed_memo_until_ms = loop_now_ms(api->loop) + MANAGED_MEMO_MS;
     }
     mem_cache_trim(); /* concurrent writes reuse their arenas instead of mapping new pages */

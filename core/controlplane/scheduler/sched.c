@@ -20,6 +20,7 @@
 #define PODS "/api/v1/pods"
 
 enum { TURN_PODS = 16, EXPIRE_EVERY_MS = 10 * 1000, KEY_BYTES = 512 };
+enum { FILTER_CACHES_IDLE_MS = 2 * 60 * 1000 };
 
 struct sched {
     struct sched_host host; /* first */
@@ -38,6 +39,7 @@ struct sched {
     struct activity_callback task_callback;
     struct loop_timer timer; /* next back-off or expiry */
     struct activity_callback timer_callback;
+    int64_t attempted_ms; /* when a pod was last tried */
     int64_t remind_ms;       /* when nominated pods are looked at next */
     bool standby;
     size_t profile_count;
@@ -506,6 +508,7 @@ static void run(void *ctx)
         struct object *pod = cache_get(s->pods, it->namespace, it->name);
         const struct activity activity = activity_of(pod);
         ACTIVITY_AS(loop_of(s), &activity);
+        s->attempted_ms = now;
         it->attempt_ns = loop_realtime_ns(loop_of(s));
         it->first_attempt_ns = it->failures ? it->first_attempt_ns : it->attempt_ns;
         try_pod(s, it, extender_chain_begin(&s->extender_chain, pod, it->class));
@@ -520,6 +523,8 @@ static void on_timer(void *ctx)
 {
     struct sched *s = ctx;
     sched_state_expire(&s->state, loop_now_ms(loop_of(s)));
+    if (loop_now_ms(loop_of(s)) - s->attempted_ms >= FILTER_CACHES_IDLE_MS)
+        sched_filter_caches_trim(&s->state, 0);
     wake(s);
 }
 

@@ -71,6 +71,7 @@ struct controller {
     struct queue *queue;
     struct event_recorder *events;
     struct map states; /* key -> struct key_state, only while it has pending writes */
+    struct loop_timer sweep; /* of the states; armed while there are any */
     struct map failures; /* key -> struct failure */
     struct failing_keys failing;
     struct list runs;
@@ -120,7 +121,25 @@ static bool settled(struct controller *c, const char *key)
         return false;
     map_remove(&c->states, str_of(key));
     state_free(s);
+    if (!c->states.count)
+        loop_timer_cancel(c->client->loop, &c->sweep);
     return true;
+}
+
+/* A key may never come back, as when the write has deleted its object. */
+static void sweep_states(void *ctx)
+{
+    struct controller *c = ctx;
+    struct map_iter it;
+    struct str key;
+    void *state;
+    for (map_iter_init(&c->states, &it); map_iter_next(&c->states, &it, &key, &state);) {
+        const struct list *all = &((struct key_state *)state)->pending;
+        if (list_empty(all) || loop_now_ms(c->client->loop) >= LIST_OF(all->prev, struct pending, link)->give_up_ms)
+            state_free(map_remove(&c->states, key));
+    }
+    if (c->states.count)
+        loop_timer_set(c->client->loop, &c->sweep, SETTLE_PATIENCE_MS);
 }
 
 static struct key_state *state_of(struct controller *c, const char *key)
@@ -136,6 +155,8 @@ static struct key_state *state_of(struct controller *c, const char *key)
         mem_free(s);
         return NULL;
     }
+    if (!loop_timer_armed(&c->sweep))
+        loop_timer_set(c->client->loop, &c->sweep, SETTLE_PATIENCE_MS);
     return s;
 }
 
@@ -456,6 +477,7 @@ int controller_new(const struct controller_options *o, struct controller **ret_c
     c->reconcile = o->reconcile;
     c->ctx = o->ctx;
     list_init(&c->runs);
+    loop_timer_init(&c->sweep, sweep_states, c);
     int rc = queue_new(o->client->loop, o->workers ? o->workers : DEFAULT_WORKERS, work, c, &c->queue);
     if (rc == 0)
         rc = event_recorder_new(o->client, EVENTS_IN_FLIGHT, &c->events);
@@ -486,6 +508,7 @@ void controller_free(struct controller *c)
     failing_keys_done(&c->failing);
     queue_free(c->queue);
     event_recorder_free(c->events);
+    loop_timer_cancel(c->client->loop, &c->sweep);
     map_done(&c->states, state_free);
     map_done(&c->failures, mem_free);
     mem_free(c);

@@ -23,6 +23,7 @@ enum {
     BURST = 25,
     REFILL_MS = 5 * 60 * 1000,
     FORGET_MS = 60 * 60 * 1000, /* the API server has deleted the Event by then */
+    FORGET_STEP_MS = 10 * 1000,
     UPDATE_DELAY_MS = 1000,
     RETRY_FIRST_MS = 500,
     RETRY_MAX_MS = 30 * 1000,
@@ -60,7 +61,7 @@ struct event_recorder {
     struct map subjects;
     struct list by_age; /* subjects, least recently used first */
     struct list ready, delayed;
-    struct loop_timer delay_timer, retry_timer;
+    struct loop_timer delay_timer, retry_timer, forget_timer;
     struct share_pool records; /* by namespace */
     unsigned in_flight, max_in_flight;
     struct backoff backoff;
@@ -306,6 +307,18 @@ static void forget_old_subjects(struct event_recorder *r)
     }
 }
 
+static void on_forget_timer(void *ctx)
+{
+    struct event_recorder *r = ctx;
+    forget_old_subjects(r);
+    const struct subject *s = LIST_FIRST(&r->by_age, struct subject, link);
+    if (!s)
+        return;
+    const int64_t left_ms = s->last_ms + FORGET_MS - now_ms(r);
+    loop_timer_set(r->client->loop, &r->forget_timer,
+                   left_ms > FORGET_STEP_MS ? left_ms : FORGET_STEP_MS);
+}
+
 static struct subject *subject_of(struct event_recorder *r, const struct api_event *e)
 {
     const char *const parts[SUBJECT_PARTS] = {
@@ -435,6 +448,8 @@ void event_record(struct event_recorder *r, const struct api_event *e)
     str_shorten(message, sizeof message, str_of(e->message));
     event.message = message;
     forget_old_subjects(r);
+    if (!loop_timer_armed(&r->forget_timer))
+        loop_timer_set(r->client->loop, &r->forget_timer, FORGET_MS);
     struct subject *s = subject_of(r, &event);
     if (s) {
         s->last_ms = now_ms(r);
@@ -471,6 +486,7 @@ int event_recorder_new(struct client *client, unsigned max_in_flight,
     list_init(&r->delayed);
     loop_timer_init(&r->delay_timer, on_delay_timer, r);
     loop_timer_init(&r->retry_timer, on_retry_timer, r);
+    loop_timer_init(&r->forget_timer, on_forget_timer, r);
     *ret_recorder = r;
     return 0;
 }
@@ -481,6 +497,7 @@ void event_recorder_free(struct event_recorder *r)
         return;
     loop_timer_cancel(r->client->loop, &r->delay_timer);
     loop_timer_cancel(r->client->loop, &r->retry_timer);
+    loop_timer_cancel(r->client->loop, &r->forget_timer);
     map_done(&r->subjects, subject_free);
     mem_free(r);
 }

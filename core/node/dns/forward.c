@@ -199,7 +199,7 @@ int forward_new(const struct forward_options *o, struct forward **ret_forward, s
         return -E_NOMEM;
     f->o = *o;
     f->most_s = json_path_i64(o->settings, "cache_seconds", 0);
-    response_cache_init(&f->response_cache);
+    response_cache_init(&f->response_cache, o->loop);
     int rc = upstream_new(&plain, &f->machine);
     for (const struct json *j = json_first(json_get(o->settings, "forward")); j && rc == 0;
          j = j->next)

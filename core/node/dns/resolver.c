@@ -279,7 +279,7 @@ int resolver_new(const struct resolver_options *o, struct resolver **ret_resolve
     r->report_due_ms = 0;
     list_init(&r->waiting);
     loop_timer_init(&r->expiry, expire, r);
-    response_cache_init(&r->of_zone);
+    response_cache_init(&r->of_zone, o->loop);
     crypto_random(&seed, sizeof seed);
     prng_init(&r->random, seed);
     *ret_resolver = r;

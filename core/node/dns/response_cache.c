@@ -3,7 +3,7 @@
 
 #include "lib/base/mem.h"
 
-enum { MAX_BYTES = 2 * 1024 * 1024 };
+enum { MAX_BYTES = 2 * 1024 * 1024, SWEEP_MS = 5 * 60 * 1000 };
 
 static void entry_free(void *entry)
 {
@@ -13,15 +13,32 @@ static void entry_free(void *entry)
     mem_free(a);
 }
 
-void response_cache_init(struct response_cache *all)
+static void sweep(void *ctx)
 {
-    *all = (struct response_cache){.bytes.capacity = MAX_BYTES};
+    struct response_cache *all = ctx;
+    struct map_iter it;
+    struct str key;
+    void *entry;
+    for (map_iter_init(&all->by_key, &it); map_iter_next(&all->by_key, &it, &key, &entry);)
+        if (((struct cached_response *)entry)->until_ms <= loop_now_ms(all->loop))
+            entry_free(map_remove(&all->by_key, key));
+    if (all->by_key.count)
+        loop_timer_set(all->loop, &all->sweep, SWEEP_MS);
+    else
+        response_cache_clear(all);
+}
+
+void response_cache_init(struct response_cache *all, struct loop *loop)
+{
+    *all = (struct response_cache){.bytes.capacity = MAX_BYTES, .loop = loop};
+    loop_timer_init(&all->sweep, sweep, all);
 }
 
 void response_cache_clear(struct response_cache *all)
 {
     map_done(&all->by_key, entry_free);
-    response_cache_init(all);
+    loop_timer_cancel(all->loop, &all->sweep);
+    response_cache_init(all, all->loop);
 }
 
 struct cached_response *response_cache_get(struct response_cache *all, struct str key)
@@ -50,6 +67,8 @@ struct cached_response *response_cache_put(struct response_cache *all, struct st
                                   .message = {a->bytes + key.n, message.n}};
     memcpy(a->bytes, key.p, key.n);
     memcpy(a->bytes + key.n, message.p, message.n);
+    if (!loop_timer_armed(&all->sweep))
+        loop_timer_set(all->loop, &all->sweep, SWEEP_MS);
     if (share_charge(&all->bytes, holder, cost, &a->claim) == 0 &&
         map_set(&all->by_key, key, a, NULL) == 0)
         return a;

@@ -22,7 +22,7 @@ static const struct workload_kind kind = {
     .finalizer = JOB_FINALIZER,
 };
 
-enum { LONGEST_RETRY_MS = 60 * 1000, LONGEST_WAIT_S = 24 * 3600 };
+enum { LONGEST_RETRY_MS = 60 * 1000, LONGEST_WAIT_S = 1800 };
 
 /* ---- pods that no job counts any more ---- */
 

@@ -183,8 +183,7 @@ static void many_names_displace_only_those_of_their_holder(void **state)
     static const char message[1000];
     const struct str response = str_make(message, sizeof message);
     struct response_cache cache;
-    (void)state;
-    response_cache_init(&cache);
+    response_cache_init(&cache, ((struct world *)*state)->loop);
     response_cache_put(&cache, STR("b"), STR("of b"), response);
     response_cache_put(&cache, STR("a"), STR("of a"), response);
     for (int i = 0; i < 3000; i++)
@@ -234,6 +233,21 @@ static void the_first_server_is_asked_again_after_a_failure_or_a_timeout(void **
     }
 }
 
+static void the_cache_frees_what_has_expired(void **state)
+{
+    struct world *w = *state;
+    struct response_cache cache;
+    response_cache_init(&cache, w->loop);
+    response_cache_put(&cache, STR("a"), STR("brief"), STR("response"));
+    response_cache_put(&cache, STR("a"), STR("long"), STR("response"))->until_ms =
+        w->now_ms + 400 * 1000L;
+    advance(w, 300 * 1000L);
+    assert_int_equal(cache.by_key.count, 1);
+    advance(w, 300 * 1000L);
+    assert_int_equal(cache.bytes.used, 0);
+    assert_false(loop_timer_armed(&cache.sweep));
+}
+
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int main(void)
@@ -241,6 +255,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(a_name_in_use_is_prefetched_in_the_last_fifth_of_its_ttl),
         T(many_names_displace_only_those_of_their_holder),
+        T(the_cache_frees_what_has_expired),
         T(an_unused_name_expires),
         T(the_first_server_is_asked_again_after_a_failure_or_a_timeout),
     };

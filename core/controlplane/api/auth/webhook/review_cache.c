@@ -45,6 +45,13 @@ struct str review_cache_get(struct review_cache *c, const uint8_t digest[SHA256_
     return str_make(e->text, e->size);
 }
 
+void review_cache_expire(struct review_cache *c, int64_t now_ms)
+{
+    for (struct entry *e;
+         (e = LIST_FIRST(&c->by_use, struct entry, link)) && now_ms >= e->expires_ms;)
+        drop(c, e->digest);
+}
+
 void review_cache_put(struct review_cache *c, const uint8_t digest[SHA256_BYTES], struct str text,
                       int64_t expires_ms)
 {

@@ -20,6 +20,8 @@ void review_cache_done(struct review_cache *c);
 /* Valid until the next call. Empty: absent or expired. */
 struct str review_cache_get(struct review_cache *c, const uint8_t digest[SHA256_BYTES],
                             int64_t now_ms);
+/* Drops the least recently used entries as long as they have expired. */
+void review_cache_expire(struct review_cache *c, int64_t now_ms);
 /* Without memory, nothing is kept. */
 void review_cache_put(struct review_cache *c, const uint8_t digest[SHA256_BYTES], struct str text,
                       int64_t expires_ms);

@@ -139,6 +139,17 @@ int auth_webhooks_open(struct api *api, int fd, struct err *err)
     return 0;
 }
 
+void auth_webhooks_expire(struct auth_webhooks *all, int64_t now_ms)
+{
+    if (!all)
+        return;
+    if (all->token)
+        review_cache_expire(&all->token->cache, now_ms);
+    for (struct authorizer *z = all->authorizers; z; z = z->next)
+        if (z->webhook)
+            review_cache_expire(&z->webhook->cache, now_ms);
+}
+
 static void webhook_done(struct auth_webhook *h)
 {
     if (!h)

@@ -43,6 +43,7 @@ struct auth_webhooks {
 /* Sets api->auth_webhooks, before the first request. fd has the validated settings as JSON, or is
  * -1; it is closed. */
 int auth_webhooks_open(struct api *api, int fd, struct err *err) MUST_CHECK;
+void auth_webhooks_expire(struct auth_webhooks *all, int64_t now_ms); /* caches; accepts NULL */
 void auth_webhooks_free(struct auth_webhooks *all); /* accepts NULL; all requests have ended */
 
 #endif

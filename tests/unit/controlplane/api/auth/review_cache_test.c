@@ -22,6 +22,10 @@ static void entries_expire_and_the_least_recently_used_make_room(void **state)
     assert_int_equal(review_cache_get(&c, used, 10).n, 0);
     review_cache_put(&c, used, STR("new"), 20);
     assert_true(str_is(review_cache_get(&c, used, 10), "new"));
+    review_cache_expire(&c, 19);
+    assert_int_equal(c.by_digest.count, 1);
+    review_cache_expire(&c, 20);
+    assert_int_equal(c.bytes, 0);
     review_cache_done(&c);
 }
 
