@@ -122,7 +122,7 @@ HOST_LINK = -no-pie -B/usr/lib/llvm-19/bin -fuse-ld=lld -Wl,--gc-sections,--thre
 LINK_asan = $(CC_asan) $(CFLAGS_asan) $(LDFLAGS_asan) $(call HOST_LINK,$(1))
 LINK_fuzz = $(CLANG) -fsanitize=fuzzer,address,undefined $(call HOST_LINK,$(1))
 
-.PHONY: all image release install deb run test test-system test-long check check-asan check-oom check-sim check-cluster check-controllers check-scenarios check-restores check-aging check-instructions check-boot check-exhaustive check-mutants check-qemu soak soak-power unit asan fuzz bench compare lint \
+.PHONY: all image release install deb run test test-system test-long check check-asan check-oom check-sim check-cluster check-controllers check-scenarios check-restores check-aging check-churn check-instructions check-boot check-exhaustive check-mutants check-qemu soak soak-power unit asan fuzz bench compare lint \
     sanitizer-packages boot-downloads boot-files system-tools host-programs background-programs hardened-programs coverage goals format size help clean deps kernel FORCE
 all: $(BUILD)/keelson
 
@@ -388,7 +388,7 @@ TEST_PROGS := $(call prog,$(WHOLE)) $(UNIT_PROGS) $(call prog,$(FUZZ))
 SANITIZED_SIMULATORS := $(call prog,tests/sim/store/store_sim.c tests/sim/exhaustive.c)
 # The longest first.
 CHECK_PROGS := $(SANITIZED_SIMULATORS) $(TEST_PROGS)
-SIMULATORS := $(patsubst %,$(BUILD)/sim/%,store_sim cluster_sim controllers_sim scenarios_sim restores_sim repository_sim boot_sim aging_sim world_test exhaustive)
+SIMULATORS := $(patsubst %,$(BUILD)/sim/%,store_sim cluster_sim controllers_sim scenarios_sim restores_sim repository_sim boot_sim aging_sim churn/churn_sim world_test exhaustive)
 LINTS := $(wildcard tests/lint/*_lint)
 # DIR is a path below tests/unit, whose group may be left out.
 DIR_PROGS := $(filter $(patsubst %,$(BUILD)/asan/tests/unit/%$(DIR:/=)/%,$(sort $(dir $(FOLDERS)))) $(BUILD)/asan/tests/unit/$(DIR:/=)/%,$(UNIT_PROGS))
@@ -460,11 +460,19 @@ check-sim: $(BUILD)/sim/store_sim
 # Simulated machines (tests/sim/world). They execute sim/keelson, which has a fake runtime.
 objects_in = $(patsubst %.c,$(BUILD)/obj/%.o,$(wildcard $(1:%=tests/sim/%/*.c)))
 WORLD := $(call objects_in,world)
-$(patsubst %,$(BUILD)/sim/%,cluster_sim controllers_sim scenarios_sim restores_sim aging_sim instructions_sim world_test): private LDFLAGS_$(ARCH) += $(SEEDED)
-$(BUILD)/sim/keelson: private LDFLAGS_$(ARCH) += -Wl,--allow-multiple-definition \
-    $(sort $(shell grep -ho '__wrap_[a-z0-9_]*' tests/sim/world/guest/*.c tests/sim/appliance/*.c | sed 's/__wrap_/-Wl,--wrap=/'))
+$(patsubst %,$(BUILD)/sim/%,cluster_sim controllers_sim scenarios_sim restores_sim aging_sim churn/churn_sim instructions_sim world_test): private LDFLAGS_$(ARCH) += $(SEEDED)
+wraps_in = $(sort $(shell grep -ho '__wrap_[a-z0-9_]*' $(1:%=tests/sim/%/*.c) | sed 's/__wrap_/-Wl,--wrap=/'))
+$(BUILD)/sim/keelson $(BUILD)/sim/churn/keelson: private LDFLAGS_$(ARCH) += -Wl,--allow-multiple-definition $(call wraps_in,world/guest appliance)
 $(BUILD)/sim/keelson: $(call objects_in,world/guest runtime appliance) $(BUILD)/core_main.a $(below_ship)
 	@$(link_simulator)
+$(BUILD)/sim/churn/keelson: private LDFLAGS_$(ARCH) += $(call wraps_in,churn/guest)
+$(BUILD)/sim/churn/keelson: $(call objects_in,world/guest churn/guest runtime appliance) $(BUILD)/core_main.a $(below_ship)
+	@$(link_simulator)
+$(BUILD)/sim/churn/churn_sim: $(WORLD) $(filter-out %/cluster_sim.o,$(call objects_in,churn cluster runtime/host)) \
+    $(below_ship) | $(BUILD)/sim/churn/keelson
+	@$(link_simulator)
+check-churn: $(BUILD)/sim/churn/churn_sim
+	@$< seed=$(SEED) seeds=$(SEEDS) rounds=$(ROUNDS) trace=$(TRACE) profile=$(PROFILE) $(CASE)
 $(BUILD)/sim/cluster_sim: $(WORLD) $(call objects_in,cluster runtime/host) $(below_ship) | $(BUILD)/sim/keelson
 	@$(link_simulator)
 check-cluster: $(BUILD)/sim/cluster_sim

@@ -111,6 +111,20 @@ int world_find(int machine, const char *name)
     return 0;
 }
 
+bool world_next_process(int machine, struct world_process *at)
+{
+    const struct process *p;
+    LIST_EACH (p, &kernel.processes, link) {
+        if (!p->space || p->machine->number != machine || p->pid <= at->pid)
+            continue;
+        *at = (struct world_process){.pid = p->pid, .name = p->name, .published = p->published};
+        for (int fd = 0; fd < FDS_MAX; fd++)
+            at->descriptors += p->fds[fd] != NULL;
+        return true;
+    }
+    return false;
+}
+
 void world_signal(int pid, int signal)
 {
     if (world_running(pid))

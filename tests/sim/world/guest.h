@@ -5,6 +5,7 @@
 /* Runs world_options.call in the simulator. Each side can read and write the other's memory, but
  * has its own heap, and must not call the other's functions. A process's memory ends with it. */
 long world_call(int operation, void *argument);
+enum { WORLD_PUBLISH = -1 }; /* an operation that only sets world_process.published */
 
 /* If a machine has this file when `control` starts, a small cluster gets what only a large one
  * would: a standby scheduler, packed pods, and frequent snapshots of the store. */

@@ -64,6 +64,7 @@ struct process {
     mode_t umask;
     uint64_t pending, ignored; /* signals */
     struct command *command;   /* that waits for it */
+    const void *published;     /* see WORLD_PUBLISH */
     struct file *fds[FDS_MAX];
     bool close_on_exec[FDS_MAX];
 };

@@ -34,6 +34,10 @@ static long refuse(const union argument *a)
 
 static long call_scenario(const union argument *a)
 {
+    if (a[0].i == WORLD_PUBLISH) {
+        caller()->published = a[1].p;
+        return 0;
+    }
     if (!kernel.options.call)
         unsupported("world_call", a[0].i);
     return kernel.options.call(caller()->machine->number, a[0].i, a[1].p);

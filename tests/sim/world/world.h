@@ -56,6 +56,14 @@ void world_signal(int pid, int signal); /* also SIGKILL, SIGSTOP and SIGCONT; ig
 /* Stops it until SIGCONT as a debugger does, so that its supervisor does not kill it. */
 void world_hold(int pid);
 
+struct world_process {
+    int pid, descriptors;
+    const char *name;      /* valid while it runs */
+    const void *published; /* in its memory; see WORLD_PUBLISH of guest.h */
+};
+/* Moves on to the machine's next process, or from all zero to the first. False at the end. */
+bool world_next_process(int machine, struct world_process *at);
+
 struct command_result {
     int status; /* STATUS_KILLED also after the time limit, or without power */
     const char *out, *err;
