@@ -8,6 +8,7 @@
 #include "lib/loop/activity.h"
 #include "lib/loop/background.h"
 #include "controlplane/scheduler/bind.h"
+#include "controlplane/scheduler/counts/scope.h"
 #include "controlplane/scheduler/evict.h"
 #include "controlplane/scheduler/extenders/chain.h"
 #include "controlplane/scheduler/metrics.h"
@@ -20,7 +21,7 @@
 #define PODS "/api/v1/pods"
 
 enum { TURN_PODS = 16, EXPIRE_EVERY_MS = 10 * 1000, KEY_BYTES = 512 };
-enum { FILTER_CACHES_IDLE_MS = 2 * 60 * 1000 };
+enum { CACHES_IDLE_MS = 2 * 60 * 1000 };
 
 struct sched {
     struct sched_host host; /* first */
@@ -523,8 +524,10 @@ static void on_timer(void *ctx)
 {
     struct sched *s = ctx;
     sched_state_expire(&s->state, loop_now_ms(loop_of(s)));
-    if (loop_now_ms(loop_of(s)) - s->attempted_ms >= FILTER_CACHES_IDLE_MS)
+    if (loop_now_ms(loop_of(s)) - s->attempted_ms >= CACHES_IDLE_MS) {
         sched_filter_caches_trim(&s->state, 0);
+        sched_scopes_trim(&s->state, 0);
+    }
     wake(s);
 }
 

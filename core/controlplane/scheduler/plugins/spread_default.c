@@ -11,7 +11,6 @@ enum { KEPT = 64 };
 
 struct kept {
     uint64_t class; /* its id; 0: none */
-    uint64_t generation;
     struct arena arena;
     struct selector selectors[2]; /* of all its services, of its owner */
     size_t count;
@@ -20,7 +19,6 @@ struct kept {
 struct spread_default {
     struct cache *services, *owners[3];
     struct cache_listener *listener;
-    uint64_t generation; /* of the services */
     struct kept kept[KEPT];
 };
 
@@ -30,11 +28,18 @@ static const struct {
               {"apps/v1", "StatefulSet", "/apis/apps/v1/statefulsets"},
               {"v1", "ReplicationController", "/api/v1/replicationcontrollers"}};
 
+static void forget_all(struct spread_default *d)
+{
+    for (size_t i = 0; i < KEPT; i++) {
+        arena_done(&d->kept[i].arena);
+        d->kept[i].class = 0;
+    }
+}
+
 static void service_changed(void *ctx, struct object *old, struct object *new)
 {
-    struct spread_default *d = ctx;
     (void)old, (void)new;
-    d->generation++;
+    forget_all(ctx);
 }
 
 int spread_default_new(struct cache_set *caches, struct spread_default **ret_d)
@@ -62,8 +67,7 @@ void spread_default_free(struct spread_default *d)
     if (!d)
         return;
     cache_unlisten(d->listener);
-    for (size_t i = 0; i < KEPT; i++)
-        arena_done(&d->kept[i].arena);
+    forget_all(d);
     mem_free(d);
 }
 
@@ -121,13 +125,12 @@ size_t spread_default_selectors(struct spread_default *d, const struct sched_cla
 {
     struct kept *k = &d->kept[class->id % KEPT];
     *ret_selectors = k->selectors;
-    if (k->class == class->id && k->generation == d->generation)
+    if (k->class == class->id)
         return k->count;
     struct selector services;
     arena_done(&k->arena);
     arena_init(&k->arena, LIMIT_OBJECT_BYTES);
     k->class = class->id;
-    k->generation = d->generation;
     k->count = 0;
     struct look l = {&k->arena, class->labels, json_new(&k->arena, JSON_OBJECT)};
     labels_candidate_selectors(d->services, class->tree, add_service, &l);
