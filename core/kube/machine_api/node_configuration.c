@@ -2,6 +2,7 @@
 #include "kube/machine_api/node_configuration.h"
 
 #include "lib/base/str_buffer.h"
+#include "lib/codec/condition.h"
 #include "lib/port/crypto.h"
 
 enum scope { SCOPE_CLUSTER, SCOPE_SELECTOR, SCOPE_NODE };
@@ -106,4 +107,23 @@ struct json *node_configurations_layers(const struct node_configurations *set,
         json_set(a, layer, "config", config ? json_clone(a, config) : json_new(a, JSON_OBJECT));
     }
     return layers;
+}
+
+const struct json *node_configurations_firewall(const struct node_configurations *set,
+                                                const struct json *node)
+{
+    const struct json *last = NULL;
+    for (const struct node_configuration *c = set->first; c; c = c->next)
+        if (node_configuration_selects(c, node) &&
+            !json_absent(json_path(c->object, "spec.config.firewall")))
+            last = c->object;
+    return last;
+}
+
+bool node_configuration_firewall_is_confirmed(const struct json *object)
+{
+    return condition_is_true(object, NODE_CONFIGURATION_FIREWALL_CONFIRMED) &&
+           json_equal(json_get(condition_find(object, NODE_CONFIGURATION_FIREWALL_CONFIRMED),
+                               "observedGeneration"),
+                      json_path(object, "metadata.generation"));
 }

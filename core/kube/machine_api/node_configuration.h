@@ -17,6 +17,8 @@
 #include "lib/codec/selector.h"
 
 #define NODE_CONFIGURATIONS_PATH "/apis/machine.keelson.dev/v1alpha1/nodeconfigurations"
+/* A condition of a NodeConfiguration, about the generation that it has observed. */
+#define NODE_CONFIGURATION_FIREWALL_CONFIRMED "FirewallConfirmed"
 
 enum { NODE_CONFIGURATION_REVISION_BYTES = 17 };
 
@@ -42,5 +44,10 @@ void node_configurations_revision(const struct node_configurations *set, const s
 /* The node's layers as [{name, uid, generation, config}], in the arena. */
 struct json *node_configurations_layers(const struct node_configurations *set,
                                         const struct json *node, struct arena *a);
+/* The NodeConfiguration whose `firewall` the node gets, or NULL. */
+const struct json *node_configurations_firewall(const struct node_configurations *set,
+                                                const struct json *node);
+/* Whether the controller has recorded that an administrator has confirmed its current firewall. */
+bool node_configuration_firewall_is_confirmed(const struct json *object);
 
 #endif

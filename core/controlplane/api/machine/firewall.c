@@ -153,31 +153,42 @@ void firewall_check_configuration(struct write *w)
                  path);
 }
 
-/* Once a request has ended, in whatever way, a node runs only what it has confirmed. */
-static bool has_confirmed_layer(const void *layer, const struct json *machine)
+struct waiver {
+    struct api *api;
+    struct arena *arena;
+    const struct json *meta; /* of the NodeConfiguration */
+};
+
+/* Once a request has ended, in whatever way, a node runs only what it has confirmed. That is its
+ * own report, which a worker could forge. */
+static bool control_plane_has_confirmed(const void *ctx, const struct json *machine)
 {
+    const struct waiver *w = ctx;
     const struct json *status = json_path(machine, "status.configuration");
     const struct json *source = json_first(json_get(status, "sources"));
     const struct json *setting = json_first(json_get(status, "effective"));
-    while (source && !str_eq(json_path_str(source, "uid"), json_path_str(layer, "uid")))
+    while (source && !str_eq(json_path_str(source, "uid"), json_path_str(w->meta, "uid")))
         source = source->next;
     while (setting && !str_is(json_path_str(setting, "key"), "firewall"))
         setting = setting->next;
     const char *name = strchr(json_path_cstr(setting, "source"), '/');
     return node_configuration_outcome(machine) && name &&
-           str_is(json_path_str(layer, "name"), name + 1) &&
-           json_path_i64(source, "generation", -1) == json_path_i64(layer, "generation", 0);
+           str_is(json_path_str(w->meta, "name"), name + 1) &&
+           json_path_i64(source, "generation", -1) == json_path_i64(w->meta, "generation", 0) &&
+           node_configuration_is_for_control_plane(
+               object_load(w->api, w->arena, "", "nodes", STR(""),
+                           json_path_str(machine, "metadata.name"), NULL));
 }
 
-bool firewall_is_confirmed(struct api *api, const struct json *layers)
+/* Release 0.4.0 sets no condition, so the control plane nodes' reports count too. */
+bool firewall_is_confirmed(struct api *api, const struct json *configuration)
 {
     CLEANUP_ARENA struct arena a;
-    const struct json *last = NULL;
+    const struct waiver w = {api, &a, json_get(configuration, "metadata")};
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    for (const struct json *layer = json_first(layers); layer; layer = layer->next)
-        if (!json_absent(json_path(layer, "config.firewall")))
-            last = layer;
-    return last && find(api, &a, MACHINE_GROUP, "nodemachines", has_confirmed_layer, last);
+    return configuration &&
+           (node_configuration_firewall_is_confirmed(configuration) ||
+            find(api, &a, MACHINE_GROUP, "nodemachines", control_plane_has_confirmed, &w));
 }
 
 /* ---- confirmation ---- */

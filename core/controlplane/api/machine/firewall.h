@@ -19,7 +19,8 @@
 void firewall_check_configuration(struct write *w);
 /* For every write of a NodeMachine. Nonzero: it has responded with a refusal. */
 int firewall_check_confirmation(struct write *w) MUST_CHECK;
-/* Whether the firewall of these layers is one that some node has confirmed. */
-bool firewall_is_confirmed(struct api *api, const struct json *layers);
+/* Whether an administrator has confirmed this NodeConfiguration's firewall on some node. No
+ * worker's report counts as proof of that. Accepts NULL. */
+bool firewall_is_confirmed(struct api *api, const struct json *configuration);
 
 #endif

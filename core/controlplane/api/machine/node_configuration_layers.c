@@ -77,7 +77,7 @@ void node_configuration_serve_layers(struct api_request *r)
     json_set(a, out, "layers", layers);
     json_set_i64(a, out, "storedFormat", store_format(r->api->store));
     json_set_bool(a, out, "withheld", withheld);
-    if (firewall_is_confirmed(r->api, layers))
+    if (firewall_is_confirmed(r->api, node_configurations_firewall(&set, node)))
         json_set_bool(a, out, "firewallConfirmed", true);
     if (store_members(r->api->store)->count == 1)
         json_set_i64(a, out, "remoteRequests", r->api->remote_requests);

@@ -173,11 +173,14 @@ static int reconcile(void *ctx, const char *unused_key, struct arena *a, struct 
         return 0;
     }
     int rc = configuration_survey(c, &s);
-    const struct configuration_node *next = rc == 0 && !s.busy ? choose(c, &s, p) : NULL;
-    if (rc == 0 && next)
-        start_node(c, &s, p, next); /* which brings the next reconcile */
-    else if (rc == 0)
-        configuration_report(c, &s, p);
+    /* That record and a start each bring the next reconcile. */
+    if (rc == 0 && !configuration_record_firewall(c, &s, p)) {
+        const struct configuration_node *next = s.busy ? NULL : choose(c, &s, p);
+        if (next)
+            start_node(c, &s, p, next);
+        else
+            configuration_report(c, &s, p);
+    }
     if (rc == 0 && s.busy)
         expire_if_overdue(c, p, s.busy);
     if (s.obstacle)

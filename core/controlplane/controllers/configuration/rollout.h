@@ -79,6 +79,10 @@ const struct configuration_node *configuration_blocker(const struct configuratio
 /* Plans the status of each NodeConfiguration, and releases deleted ones that are rolled back. */
 void configuration_report(struct configuration_controller *c, const struct configuration_survey *s,
                           struct plan *p);
+/* Plans the condition of a NodeConfiguration whose firewall an administrator has confirmed, which
+ * spares workers their own confirmation. False: there is nothing to do. */
+bool configuration_record_firewall(struct configuration_controller *c,
+                                   const struct configuration_survey *s, struct plan *p);
 /* Plans to add or remove the finalizer. False: there is nothing to do. */
 bool configuration_set_finalizer(struct configuration_controller *c, struct plan *p,
                                  const struct json *object, bool wanted);

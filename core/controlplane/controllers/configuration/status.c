@@ -32,6 +32,56 @@ bool configuration_set_finalizer(struct configuration_controller *c, struct plan
     return true;
 }
 
+static void update_status(struct configuration_controller *c, struct plan *p,
+                          const struct json *updated)
+{
+    const char *path = arena_printf(plan_arena(p), NODE_CONFIGURATIONS_PATH "/%s/status",
+                                    json_path_cstr(updated, "metadata.name"));
+    if (path)
+        plan_update(p, path, updated, c->configurations);
+}
+
+/* The NodeConfiguration whose current firewall an administrator has confirmed on this node, or
+ * NULL. The node cannot write its request. There, the revision pins the generations of all layers,
+ * and `retry` those of the causes, which holds even if other layers have changed since. */
+static const struct json *confirmed_firewall(const struct configuration_survey *s,
+                                             const struct configuration_node *n)
+{
+    const struct json *request = json_path(n->machine, "spec.configuration");
+    const struct json *causes = configuration_requested(n);
+    if (!node_configuration_has_confirmation(n->machine) ||
+        !cstr_eq(node_configuration_outcome(n->machine), "Confirmed"))
+        return NULL;
+    const struct json *object = node_configurations_firewall(&s->set, n->node);
+    const bool is_current =
+        str_is(json_path_str(request, "revision"), n->revision) ||
+        (configuration_has_cause(causes, json_path_str(object, "metadata.name")) &&
+         str_is(json_path_str(request, "retry"), configuration_retry_of(s, n, causes)));
+    return is_current ? object : NULL;
+}
+
+bool configuration_record_firewall(struct configuration_controller *c,
+                                   const struct configuration_survey *s, struct plan *p)
+{
+    for (const struct configuration_node *n = s->nodes; n < s->nodes + s->node_count; n++) {
+        const struct json *object = confirmed_firewall(s, n);
+        if (!object || node_configuration_firewall_is_confirmed(object))
+            continue;
+        struct json *updated = json_clone(s->arena, object);
+        const struct condition_update update = {
+            .type = NODE_CONFIGURATION_FIREWALL_CONFIRMED,
+            .status = "True",
+            .reason = "Confirmed",
+            .message = arena_printf(s->arena, "an administrator has confirmed it on %s", n->name),
+            .generation = json_path_i64(object, "metadata.generation", 0),
+            .now = plan_now_text(p)};
+        condition_set(s->arena, json_object_at(s->arena, updated, "status"), &update);
+        update_status(c, p, updated);
+        return true;
+    }
+    return false;
+}
+
 /* The nodes that one NodeConfiguration selects, or that have yet to give it up. */
 struct progress {
     int64_t total, updated;
@@ -152,11 +202,9 @@ static void report_one(struct configuration_controller *c, const struct configur
                                             .generation = generation,
                                             .now = plan_now_text(p)};
     condition_set(a, status, &update);
-    const char *path = arena_printf(a, NODE_CONFIGURATIONS_PATH "/%s/status",
-                                    json_path_cstr(object, "metadata.name"));
-    if (!path || (old && json_equal(old, status)))
+    if (old && json_equal(old, status))
         return;
-    plan_update(p, path, updated, c->configurations);
+    update_status(c, p, updated);
     if (g.failed && !str_is(json_path_str(old, "phase"), phase))
         plan_event(p, object, "Warning", "RolloutFailed", component, message);
 }
