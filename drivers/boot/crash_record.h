@@ -1,6 +1,7 @@
 /*
- * Why a trial boot ended, as far as the kernel (pstore) or a hardware watchdog has recorded it.
- * Firmware has little room for panics, so the setup step panic-log moves them to the node's log.
+ * Why the previous boot ended, as far as the kernel (pstore) or a hardware watchdog has recorded
+ * it. Firmware has little room for panics, so the setup step panic-log moves them to the node's
+ * log.
  */
 #ifndef DRIVERS_BOOT_CRASH_RECORD_H
 #define DRIVERS_BOOT_CRASH_RECORD_H
@@ -9,10 +10,11 @@
 
 #define CRASH_RECORD_DIR "/sys/fs/pstore"
 
-/* Mounts pstore there, and has panics recorded in EFI variables from now on. */
+/* Has panics recorded in EFI variables from now on, if the machine has UEFI. */
+int crash_record_start(struct err *err) MUST_CHECK;
+/* Mounts pstore at that directory. */
 int crash_record_mount(struct err *err) MUST_CHECK;
-/* Loads the software watchdog, which panics when it expires, and has panics recorded. Fails if
- * there is no software watchdog. */
+/* Loads the software watchdog, which panics when it expires. */
 int crash_record_prepare(struct err *err) MUST_CHECK;
 /* Appends a description, or nothing. Records outside EFI variables count if they are not older
  * than since_s. */

@@ -142,6 +142,15 @@ bool efi_boot_is_secure(void)
     return file_exists(FILE_HERE, EFI_DB_FILE);
 }
 
+/* The default is that of core/machine/boot_slots/variables.c. Both texts are UTF-16. */
+static bool boots_once(struct arena *a)
+{
+    const struct str afterwards = variable(a, "LoaderEntryDefault" LOADER);
+    const struct str selected = variable(a, "LoaderEntrySelected" LOADER);
+    return selected.n && str_starts(afterwards, STR("k\0e\0e\0l\0s\0o\0n\0-\0")) &&
+           !str_eq(afterwards, selected);
+}
+
 int efi_boot_read(struct efi_boot *ret_boot, struct err *err)
 {
     CLEANUP_ARENA struct arena a;
@@ -155,7 +164,7 @@ int efi_boot_read(struct efi_boot *ret_boot, struct err *err)
         struct str guid = variable(&a, "LoaderDevicePartUUID" LOADER);
         for (size_t i = 0; i < GPT_GUID_TEXT - 1 && 2 * i < guid.n; i++)
             boot.partition_guid[i] = (char)tolower((unsigned char)guid.p[2 * i]);
-        boot.counted = variable(&a, "LoaderBootCountPath" LOADER).n > 0;
+        boot.counted = variable(&a, "LoaderBootCountPath" LOADER).n > 0 || boots_once(&a);
         struct str current = variable(&a, "BootCurrent" GLOBAL);
         if (current.n == 2) {
             STR_MUST_FORMAT(name, sizeof name, "Boot%04X" GLOBAL,

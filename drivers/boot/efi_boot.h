@@ -36,7 +36,7 @@ enum place_match {
 struct efi_boot {
     char partition_guid[GPT_GUID_TEXT]; /* lower case; "": not booted from a disk */
     struct disk_place place;
-    bool counted; /* the entry has a boot counter: it is on trial */
+    bool counted; /* the entry has a boot counter or boots only once: it is on trial */
 };
 
 /* With Secure Boot on, efi_boot_read copies the firmware's lists of what may and may not boot. */

@@ -6,6 +6,7 @@
 
 #include "drivers/boot/sysfs.h"
 #include "drivers/install/tree_copy.h"
+#include "kernel-glue/boot/disks.h"
 #include "lib/base/arch.h"
 #include "lib/base/buf.h"
 #include "lib/base/str_buffer.h"
@@ -14,6 +15,7 @@
 
 #define VARIABLES "/run/keelson-install/efivars"
 #define GLOBAL    "-8be4df61-93ca-11d2-aa0d-00e098032b8c"
+#define SYSTEMD   "-4a67b082-0a4c-41cf-b6c7-440b29bb8c4f"
 #define TITLE     "Keelson"
 #define LOADER    "\\EFI\\BOOT\\" ARCH_EFI_LOADER
 
@@ -73,6 +75,7 @@ static int set(struct arena *a, const char *name, struct str value, struct err *
     if (str_eq(get(a, name), value))
         return 0;
     STR_MUST_FORMAT(path, sizeof path, VARIABLES "/%s", name);
+    disks_clear_immutable(path);
     int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0644), rc = 0;
     if (fd < 0 || write(fd, content.data, buf_len(&content)) != (ssize_t)buf_len(&content))
         rc =
@@ -127,6 +130,13 @@ static int write_variables(struct str option, struct err *err)
     return rc < 0 ? rc : set(&a, "BootOrder" GLOBAL, buf_str(&order), err);
 }
 
+static int mount_variables(struct err *err)
+{
+    if (!file_exists(FILE_HERE, "/sys/firmware/efi/efivars"))
+        return err_set(err, E_UNSUPPORTED, "the machine has no EFI variables");
+    return tree_mount("efivarfs", "efivarfs", VARIABLES, false, err);
+}
+
 int boot_entry_select(unsigned number, const struct gpt_partition *esp, struct err *err)
 {
     CLEANUP_BUF struct buf option;
@@ -134,8 +144,53 @@ int boot_entry_select(unsigned number, const struct gpt_partition *esp, struct e
     put_option(&option, number, esp);
     if (option.failed)
         return err_set(err, E_NOMEM, "out of memory");
-    if (!file_exists(FILE_HERE, "/sys/firmware/efi/efivars"))
-        return err_set(err, E_UNSUPPORTED, "the machine has no EFI variables");
-    int rc = tree_mount("efivarfs", "efivarfs", VARIABLES, false, err);
+    int rc = mount_variables(err);
     return rc < 0 ? rc : tree_unmount(VARIABLES, write_variables(buf_str(&option), err), err);
+}
+
+static int set_text(struct arena *a, const char *name, const char *text, struct err *err)
+{
+    CLEANUP_BUF struct buf value;
+    char path[sizeof VARIABLES + NAME_BYTES];
+    buf_init(&value, VARIABLE_BYTES);
+    put_utf16(&value, text);
+    if (text[0])
+        return set(a, name, buf_str(&value), err);
+    STR_MUST_FORMAT(path, sizeof path, VARIABLES "/%s", name);
+    if (!file_exists(FILE_HERE, path))
+        return 0;
+    disks_clear_immutable(path);
+    const int rc = file_remove(FILE_HERE, path);
+    return rc < 0 ? err_set(err, -rc, "cannot remove the EFI variable %.*s: %s",
+                            (int)strcspn(name, "-"), name, err_text(rc))
+                  : 0;
+}
+
+/* An ISO that stays first in the boot order starts the installer's entry through BootNext. Its own
+ * systemd-boot would consume LoaderEntryOneShot, so the next boot must skip it. */
+static int skip_installer(struct arena *a, struct err *err)
+{
+    CLEANUP_BUF struct buf title;
+    char name[NAME_BYTES];
+    const struct str current = get(a, "BootCurrent" GLOBAL);
+    if (current.n != 2)
+        return 0;
+    const struct str option = get(a, entry_name((int)le_get((const uint8_t *)current.p, 2), name));
+    buf_init(&title, NAME_BYTES);
+    put_utf16(&title, TITLE);
+    return str_find(option, buf_str(&title)) == TITLE_AT ? set(a, "BootNext" GLOBAL, current, err)
+                                                         : 0;
+}
+
+int boot_entry_choose(const char *once, const char *afterwards, struct err *err)
+{
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, ARENA_BYTES);
+    int rc = mount_variables(err);
+    if (rc < 0)
+        return rc;
+    rc = once[0] ? skip_installer(&a, err) : 0;
+    if (rc == 0 && (rc = set_text(&a, "LoaderEntryOneShot" SYSTEMD, once, err)) == 0)
+        rc = set_text(&a, "LoaderEntryDefault" SYSTEMD, afterwards, err);
+    return tree_unmount(VARIABLES, rc, err);
 }

@@ -188,13 +188,27 @@ void log_reader_init(struct log_reader *r, const struct boot_log *log)
     *r = (struct log_reader){.log = log, .last = unknown, .before_part = unknown};
 }
 
+/* A dump that ends before the stored log does is of a later boot, which has stored none. */
+static bool is_of_later_boot(const struct boot_log_part *part, const struct log_record *before)
+{
+    struct log_record record = unknown;
+    if (part->format != LOG_FORMAT_PSTORE)
+        return false;
+    for (struct str rest = part->text, line; rest.p && str_split(&rest, '\n', &line);)
+        (void)!log_record_parse(LOG_FORMAT_PSTORE, line, &record);
+    return record.uptime_us <= before->uptime_us;
+}
+
 static bool next_line(struct log_reader *r, struct str *ret_line)
 {
     while (!r->rest.p || !str_split(&r->rest, '\n', ret_line)) {
         if (r->next_part == r->log->part_count)
             return false;
-        r->rest = r->log->parts[r->next_part++].text;
+        const struct boot_log_part *part = &r->log->parts[r->next_part++];
+        r->rest = part->text;
         r->before_part = r->last;
+        if (is_of_later_boot(part, &r->last))
+            r->before_part.uptime_us = -1;
     }
     return true;
 }

@@ -8,10 +8,14 @@ enum { SECOND = 1000, MINUTE = 60 * SECOND };
 
 /* Steps that write a file system's structure have no limit: a kill would add to the damage. */
 static const struct boot_step_rule rules[] = {
+    /* No driver is loaded before it, and it holds none up for long. */
+    [STEP_PANIC_RECORD] = {"panic-record", .limit_ms = 10 * SECOND, .reports_crash = true,
+                           .no_exec = true},
     [STEP_TRIAL_WATCHDOG] = {"trial-watchdog", .limit_ms = MINUTE},
     [STEP_TRIAL_BEGIN] = {"trial-begin", .limit_ms = MINUTE},
 
-    [STEP_FIND_DISK] = {"disk", .limit_ms = MINUTE, .retry_ms = 10 * SECOND, .no_exec = true},
+    [STEP_FIND_DISK] = {"disk", .after = STEP_PANIC_RECORD, .limit_ms = MINUTE,
+                        .retry_ms = 10 * SECOND, .no_exec = true},
     [STEP_MOUNT_STATE] = {"state", .retry_ms = 10 * SECOND, .no_exec = true},
     [STEP_MOUNT_MEMORY] = {"state-in-memory", .in_process = true},
     [STEP_CHECK_STATE] = {"check", .retry_ms = MINUTE},
@@ -35,9 +39,9 @@ static const struct boot_step_rule rules[] = {
     [STEP_OPEN_BACKUP] = {"open-backup", .limit_ms = MINUTE},
     [STEP_RESTORE] = {"restore", .takes_file = true, .in_process = true},
 
-    [STEP_NICS] = {"nics", .limit_ms = MINUTE, .no_exec = true},
-    [STEP_POD_MODULES] = {"pod-modules", .limit_ms = MINUTE, .priority = BOOT_PRIORITY_LOW,
-                          .no_exec = true},
+    [STEP_NICS] = {"nics", .after = STEP_PANIC_RECORD, .limit_ms = MINUTE, .no_exec = true},
+    [STEP_POD_MODULES] = {"pod-modules", .after = STEP_PANIC_RECORD, .limit_ms = MINUTE,
+                          .priority = BOOT_PRIORITY_LOW, .no_exec = true},
     /* It deletes the module files that the two steps above read. */
     [STEP_SYSTEM_IMAGE] = {"system", BOOT_HAS_DIRECTORIES | BOOT_HAS_NICS | BOOT_HAS_POD_MODULES,
                            .limit_ms = MINUTE, .priority = BOOT_PRIORITY_LOW, .no_exec = true},

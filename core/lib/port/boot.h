@@ -17,11 +17,13 @@
 enum boot_step {
     STEP_NONE,
 
-    STEP_TRIAL_WATCHDOG, /* loads the software watchdog, and has kernel panics recorded */
+    STEP_PANIC_RECORD,   /* has kernel panics recorded from now on */
+    STEP_TRIAL_WATCHDOG, /* loads the software watchdog */
     STEP_TRIAL_BEGIN,    /* directory -> seconds: of the trial, or 0 if this boot is none */
 
-    /* path, on_trial -> in_use, reset, keep_configuration, secure_boot. Extends the partitions.
-     * -E_AGAIN, unless on_trial: the boot loader counts this boot. -E_NOT_FOUND: no disk yet. */
+    /* path, on_trial -> in_use, reset, keep_configuration, secure_boot, on_trial: according to the
+     * boot slots. Extends the partitions. -E_AGAIN, unless on_trial: the boot loader counts
+     * this boot. -E_NOT_FOUND: no disk yet. */
     STEP_FIND_DISK,
     STEP_MOUNT_STATE,  /* directory, checked -> on_trial. -E_CORRUPT: it needs the check */
     STEP_MOUNT_MEMORY, /* directory */

@@ -197,13 +197,15 @@ static const struct json *find_other_slot(const struct release_part *r, const ch
     return NULL;
 }
 
-/* A release that fails early never reports its trial, and must not get a second one. */
+/* A release that fails early never reports its trial, and must not get a second one. Its slot is
+ * not Bad yet if the firmware cannot write to the disk. */
 static bool has_lost_attempt(const struct step *s)
 {
     const struct release_part *r = s->part;
+    const struct str state = json_path_str(find_other_slot(r, s->version), "state");
     return cstr_eq(s->reported, "Rebooting") && !cstr_eq(r->fetch.request, s->request) &&
            json_path_bool(r->disk, "attemptUnreadable", false) &&
-           str_is(json_path_str(find_other_slot(r, s->version), "state"), "Bad");
+           (str_is(state, "Bad") || str_is(state, "Trial"));
 }
 
 /* Starts on a request, or resumes it from the status after a restart. */

@@ -73,6 +73,7 @@ static const struct task {
     unsigned meets;
     bool at_start;
 } tasks[STEP__COUNT] = {
+    [STEP_PANIC_RECORD] = {.done = boot_rescue_panic_logged},
     [STEP_TRIAL_WATCHDOG] = {.done = boot_trial_watchdog_loaded},
     [STEP_TRIAL_BEGIN] = {.done = boot_trial_begun},
     [STEP_MARK_IN_USE] = {.done = boot_disk_marked},

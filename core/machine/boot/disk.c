@@ -38,7 +38,7 @@ struct boot_next boot_disk_found(struct boot *b, const struct boot_result *r)
         return boot_go(BOOT_DISK_FINDING);
     }
     if (r->rc == 0 || r->rc == -E_NOT_FOUND)
-        boot_trial_input(b, TRIAL_INPUT_NOT_COUNTED);
+        boot_trial_input(b, r->on_trial ? TRIAL_INPUT_DETECTED : TRIAL_INPUT_NOT_COUNTED);
     if (r->rc < 0) {
         notify(b, "waiting for the boot disk: ", r->message);
         return r->rc == -E_NOT_FOUND ? (struct boot_next){BOOT_DISK_FINDING, ABSENT_RETRY_MS}

@@ -17,8 +17,10 @@ void boot_rescue_start(struct boot *b)
 {
     boot_enter(b, BOOT_RESCUE_IDLE);
     boot_set_timer(b, BOOT_TIMER_UNHEALTHY, UNHEALTHY_MS);
-    if (b->options.medium == BOOT_FROM_DISK)
-        boot_request(b, STEP_PANIC_LOG, 0);
+    if (b->options.medium != BOOT_FROM_DISK)
+        return;
+    boot_request(b, STEP_PANIC_RECORD, 0);
+    boot_request(b, STEP_PANIC_LOG, 0);
 }
 
 struct boot_next boot_rescue_salvaged(struct boot *b, const struct boot_result *r)

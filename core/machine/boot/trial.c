@@ -6,7 +6,7 @@
  *     `------deadline-------+--> EXPIRED: restart, which boots the other slot
  *
  * A trial is detected before the disk is found if the boot loader counts this boot, and otherwise
- * from the state partition. Any boot may be one, so UNKNOWN has the default deadline and the guard.
+ * from the disk. Any boot may be one, so UNKNOWN has the default deadline and the guard.
  */
 #include "lib/release/manifest.h"
 #include "machine/boot/boot_int.h"

@@ -105,7 +105,7 @@ static int arm(struct slots *s, const struct slots_arguments_trial *t, const str
         return rc;
     json_set_cstr(s->arena, s->attempt, "arguments", t->arguments);
     json_set_bool(s->arena, s->attempt, "checksPods", t->checks_pods);
-    rc = slots_attempt_save(s, err);
+    rc = slots_variables_set(s, true, err);
     return rc < 0 ? rc : slot_entry_write(s, s->booted, e, SLOT_ARMED, err);
 }
 
@@ -166,7 +166,7 @@ int slots_arguments_settle(struct slots *s, struct err *err)
         return slots_attempt_end(s, "Confirmed", STR(""), err);
     if (!s->booted->trial_entry && !json_path_bool(s->attempt, "started", false))
         return slots_attempt_end(s, "RolledBack", STR("the trial was interrupted"), err);
-    if (s->booted->trial_entry == SLOT_ARMED)
+    if (s->booted->trial_entry == SLOT_ARMED && !slots_have_variables(s))
         buf_puts(&reason, "the boot loader has not tried them: the machine must start it from this "
                           "disk, without a default entry of its own");
     else

@@ -115,7 +115,7 @@ int slots_activate(struct slots *s, const struct slots_activation *a, struct err
     if ((rc = slots_check_other_kernel(s, err)) < 0 ||
         (rc = slots_arguments_pass_on(s, generation, &state, err)) < 0 ||
         (rc = slots_attempt_begin(s, a, generation, err)) < 0 ||
-        (rc = slots_attempt_save(s, err)) < 0)
+        (rc = slots_variables_set(s, state == SLOT_SPENT, err)) < 0)
         return rc;
     return slot_rename(s, other, state, generation, err);
 }
@@ -191,8 +191,9 @@ static int roll_back(struct slots *s, struct err *err)
     CLEANUP_BUF struct buf reason;
     buf_init(&reason, RECORD_BYTES);
     const bool armed = slots_is_attempted(s, s->other) && s->other->state != SLOT_SPENT;
-    const bool skipped = armed ? !slots_bios_has_tried(s, str_of(s->other->file))
+    const bool has_try = armed ? !slots_bios_has_tried(s, str_of(s->other->file))
                                : s->other->trial_entry == SLOT_ARMED;
+    const bool skipped = has_try && !slots_have_variables(s);
     int rc = armed ? slot_rename(s, s->other, SLOT_SPENT, s->other->generation, err) : 0;
     const char *cause = slots_is_attempted(s, s->other) ? slots_other_not_found(s) : NULL;
     if (skipped && s->legacy_bios)
@@ -219,9 +220,31 @@ static bool has_old_trial_entry(const struct slots *s)
     return s->booted && (s->booted->trial_entry || s->other->trial_entry) && slots_has_rebooted(s);
 }
 
+bool slots_have_try_left(const struct slots *s)
+{
+    return s->booted && (s->booted->state == SLOT_ARMED ||
+                         (s->booted->trial_entry == SLOT_ARMED &&
+                          (slots_on_trial(s) || s->booted_with == SLOTS_TRIAL_ARGUMENTS)));
+}
+
+int slots_take_try(struct slots *s, struct err *err)
+{
+    return s->booted->state == SLOT_ARMED
+               ? slot_rename(s, s->booted, SLOT_SPENT, s->booted->generation, err)
+               : slot_entry_spend(s, s->booted, err);
+}
+
+/* It may have been unreadable when the attempt ended. */
+static bool has_uncounted_other(const struct slots *s)
+{
+    return s->booted && s->other->state == SLOT_ARMED && slots_have_variables(s) &&
+           slots_has_rebooted(s);
+}
+
 bool slots_settle_renames(const struct slots *s)
 {
-    return has_old_trial_entry(s) || (s->booted && s->booted->state == SLOT_ARMED) ||
+    return has_old_trial_entry(s) || has_uncounted_other(s) ||
+           (s->booted && s->booted->state == SLOT_ARMED) ||
            (slots_is_attempted(s, s->other) && s->other->state != SLOT_SPENT &&
             slots_has_rebooted(s));
 }
@@ -236,12 +259,9 @@ static int settle_running(struct slots *s, struct err *err)
     return slots_attempt_save(s, err);
 }
 
-int slots_settle(struct slots *s, struct err *err)
+static int settle_attempt(struct slots *s, struct err *err)
 {
-    /* Neither GRUB nor firmware that cannot write to the disk has renamed the slot. */
-    int rc = s->booted && s->booted->state == SLOT_ARMED
-                 ? slot_rename(s, s->booted, SLOT_SPENT, s->booted->generation, err)
-                 : 0;
+    int rc = s->booted && s->booted->state == SLOT_ARMED ? slots_take_try(s, err) : 0;
     if (rc == 0 && has_old_trial_entry(s))
         rc = slots_entries_remove(s, NULL, err);
     if (rc < 0 || !s->booted || !is_pending(s->attempt))
@@ -252,10 +272,23 @@ int slots_settle(struct slots *s, struct err *err)
         return settle_running(s, err);
     if (s->other->state != SLOT_EMPTY && has(s->attempt, "version", s->other->version) &&
         s->other->generation < json_path_i64(s->attempt, "generation", 0)) {
+        (void)!slots_variables_remove(s, NULL);       /* or the next activation replaces them */
         s->attempt = json_new(s->arena, JSON_OBJECT); /* the activation was interrupted */
         return slots_attempt_save(s, err);
     }
     return slots_has_rebooted(s) ? roll_back(s, err) : 0;
+}
+
+int slots_settle(struct slots *s, struct err *err)
+{
+    struct err why = {0};
+    int rc = settle_attempt(s, err);
+    if (rc == 0 && has_uncounted_other(s))
+        rc = slot_rename(s, s->other, SLOT_SPENT, s->other->generation, err);
+    if (rc == 0 && s->booted && !s->other->unreadable && slots_have_variables(s) &&
+        slots_has_rebooted(s) && slots_variables_remove(s, &why) < 0)
+        log_warn("%s", why.text); /* slots_confirm insists */
+    return rc;
 }
 
 int slots_note_check(struct slots *s, struct str check, struct str reason, struct err *err)
@@ -274,9 +307,11 @@ int slots_note_check(struct slots *s, struct str check, struct str reason, struc
 
 int slots_confirm(struct slots *s, struct err *err)
 {
+    int rc = slots_on_trial(s) || slots_arguments_on_trial(s) ? slots_variables_remove(s, err) : 0;
+    if (rc < 0)
+        return rc;
     if (slots_arguments_on_trial(s))
         return slots_arguments_confirm(s, err);
-    int rc =
-        slots_on_trial(s) ? slot_rename(s, s->booted, SLOT_GOOD, s->booted->generation, err) : 0;
+    rc = slots_on_trial(s) ? slot_rename(s, s->booted, SLOT_GOOD, s->booted->generation, err) : 0;
     return rc < 0 ? rc : slots_settle(s, err);
 }

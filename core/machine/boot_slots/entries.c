@@ -17,7 +17,7 @@
 
 #define ENTRY_DIRECTORY "loader/entries"
 #define ARMED_ENDING    ".2+1.conf"
-#define GOOD_ENDING     ".1.conf"
+#define SPENT_ENDING    ".2+0-1.conf"
 #define GRUB_VARIABLE   GRUB_SIGNATURE "arguments="
 
 /* The kernel cuts its command line at 2,047 bytes, and boot loaders add to it. */
@@ -113,6 +113,22 @@ int slot_entry_write(const struct slots *s, const struct slot *slot, const struc
                     e->arguments, slot->version, are_new ? "new " : "", slot->file, e->built_in,
                     are_new ? "trial" : "good", e->arguments);
     const int rc = fat_put(&slot->volume, path.text, str_of(text), s->now_s, err);
+    return rc < 0 ? err_wrap(err, rc, "%s", slot->partition) : 0;
+}
+
+static bool is_path(const void *wanted, const char *path)
+{
+    return strcasecmp(wanted, path) == 0;
+}
+
+int slot_entry_spend(const struct slots *s, struct slot *slot, struct err *err)
+{
+    const struct slot_path armed = entry_path(slot, ARMED_ENDING);
+    const struct slot_path spent = entry_path(slot, SPENT_ENDING);
+    int rc =
+        fat_link(&slot->volume, armed.text, spent.text + sizeof ENTRY_DIRECTORY, s->now_s, err);
+    if (rc == 0 && (rc = fat_purge(&slot->volume, is_path, armed.text, err)) == 0)
+        slot->trial_entry = SLOT_SPENT;
     return rc < 0 ? err_wrap(err, rc, "%s", slot->partition) : 0;
 }
 

@@ -130,7 +130,7 @@ int slots_read(struct slots *s, struct err *err)
         return failure;
     if (failure < 0 && err)
         log_warn("%s", err->text);
-    return slots_attempt_read(s, err);
+    return s->system ? slots_attempt_read(s, err) : 0;
 }
 
 struct json *slots_describe(const struct slots *s)

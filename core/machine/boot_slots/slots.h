@@ -15,6 +15,9 @@
  * large for the first volume continues on the second (kernel_image.c). With kernel arguments
  * (arguments.h), a boot loader entry has the try, and the activation goes straight to SPENT.
  *
+ * Firmware that cannot write to the disk does not rename anything. So an activation also sets EFI
+ * variables (variables.c), and PID 1 takes the try as soon as it has found the disk.
+ *
  * The two slots never hold the same version, so the version says which one is running. The system
  * directory on the state partition has each slot's system image (NAME.img) and manifest
  * (VERSION.json), and the last attempt (attempt.json).
@@ -53,7 +56,7 @@ struct slot {
 struct slots {
     struct arena *arena;
     struct slot at[SLOT_COUNT];
-    const struct disk *system;
+    const struct disk *system; /* NULL: only for slots_take_try */
     const char *running_version, *running_system_name, *boot_id;
     int64_t now_s;
     /* Appends why the previous boot ended, if the kernel or a watchdog recorded that after since_s.
@@ -62,6 +65,8 @@ struct slots {
     /* Fails if the firmware would not start this kernel image. NULL: it starts any. */
     int (*check_kernel)(struct str kernel, struct err *err);
     int (*find_command_line)(struct str kernel, struct str *ret_text, struct err *err);
+    /* As boot_entry_choose of drivers/install/boot_entry.h. NULL: the firmware has no variables. */
+    int (*choose_entry)(const char *once, const char *afterwards, struct err *err);
     struct str chainloader;    /* starts a split kernel image; empty: none is split */
     struct str loader_entries; /* what systemd-boot found at this boot, in lines; empty: unknown */
     bool legacy_bios;          /* GRUB boots the slots (bios.c) */
@@ -70,7 +75,8 @@ struct slots {
     /* Set by slots_read. */
     struct slot *booted, *other; /* NULL: this release is in neither slot */
     /* {request, version, generation, trialSeconds, nodeUID, bootID, time, started, check, phase,
-     * message}; phase is Rebooting, Confirmed or RolledBack. Empty if there is none. */
+     * message, hasVariables}; phase is Rebooting, Confirmed or RolledBack. Empty if there is none.
+     */
     struct json *attempt;
     bool attempt_unreadable; /* it is empty only because of an I/O error */
 };
@@ -115,6 +121,10 @@ bool slots_attempt_is_pending(const struct disk *system, const char *version);
 /* If systemd-boot has not found the other slot's kernel image at this boot: the cause and the
  * remedy. Otherwise NULL. */
 const char *slots_other_not_found(const struct slots *s);
+
+/* Whether this boot is a trial whose try the boot loader has not taken, and taking it. */
+bool slots_have_try_left(const struct slots *s);
+int slots_take_try(struct slots *s, struct err *err) MUST_CHECK;
 
 /* Whether slots_settle will write to a volume. */
 bool slots_settle_renames(const struct slots *s);

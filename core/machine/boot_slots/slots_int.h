@@ -6,6 +6,7 @@
 
 #define SLOT_DIRECTORY "EFI/Linux"
 #define ATTEMPT_FILE   "attempt.json"
+#define GOOD_ENDING    ".1.conf" /* of an entry; see entries.c */
 #define GRUB_SIGNATURE "# GRUB Environment Block\n"
 /* Under this name, release 0.2.0 removes it with the slot. */
 #define SLOT_HEAD_PATH SLOT_DIRECTORY "/keelson-a.head"
@@ -59,9 +60,19 @@ int slot_entry_init(const struct slots *s, const struct slot *slot, const char *
 /* state: of the entry, ARMED or GOOD. It counts while the kernel image has this slot's name. */
 int slot_entry_write(const struct slots *s, const struct slot *slot, const struct slot_entry *e,
                      enum slot_state state, struct err *err) MUST_CHECK;
+/* Renames its ARMED entry as the boot loader would. */
+int slot_entry_spend(const struct slots *s, struct slot *slot, struct err *err) MUST_CHECK;
 /* Removes all but the slots' GOOD entries, and also that of `cleared` unless it is NULL. */
 int slots_entries_remove(const struct slots *s, const struct slot *cleared,
                          struct err *err) MUST_CHECK;
+
+/* variables.c */
+/* Saves the attempt that has just begun. If the firmware allows it, the boot loader then starts
+ * that attempt's entry or kernel image once, and afterwards the running slot. */
+int slots_variables_set(struct slots *s, bool entry_has_try, struct err *err) MUST_CHECK;
+bool slots_have_variables(const struct slots *s);
+/* Leaves the choice to the slots' names again. */
+int slots_variables_remove(struct slots *s, struct err *err) MUST_CHECK;
 
 /* arguments.c */
 /* Gives the running slot's arguments to the other one, which then needs *ret_state to boot once. */
@@ -94,7 +105,7 @@ int slots_file_compare(const char *name, const struct release_file *found,
 /* attempt.c */
 /* A missing or unreadable record is an empty one, unless this boot has kernel arguments. */
 int slots_attempt_read(struct slots *s, struct err *err) MUST_CHECK;
-/* Removes what the last attempt has left, and makes a new record, which the caller saves. */
+/* Removes what the last attempt has left, and makes a new record, for slots_variables_set. */
 int slots_attempt_begin(struct slots *s, const struct slots_activation *a, uint32_t generation,
                         struct err *err) MUST_CHECK;
 int slots_attempt_save(const struct slots *s, struct err *err) MUST_CHECK;

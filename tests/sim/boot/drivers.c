@@ -65,6 +65,8 @@ int state_fs_mount(const char *where, bool checked, struct err *err)
 {
     if (disk_booted()->state_has_errors)
         return err_set(err, E_CORRUPT, "the kernel has recorded errors");
+    if (has_defect(DEFECT_STATE))
+        return err_set(err, E_UNSUPPORTED, "the kernel has no ext4");
     const int rc = attempt(POINT_WRITE, "mount the state partition", err);
     if (rc == 0)
         fs_link(machine.root, where, disk_booted()->state.root);
@@ -101,6 +103,11 @@ int system_image_mount(const char *state_dir, struct err *err)
     if (rc == 0)
         fs_put(machine.root, SYSTEM_DIR "/share/boot.fat", image_empty_fat());
     return rc;
+}
+
+int crash_record_start(struct err *err)
+{
+    return attempt(POINT_CALL, "have panics recorded", err);
 }
 
 int crash_record_prepare(struct err *err)
@@ -166,6 +173,26 @@ int boot_entry_select(unsigned number, const struct gpt_partition *esp, struct e
     const int rc = attempt(POINT_CALL, "set the boot order", err);
     world.prefers_second_disk |= rc == 0;
     return rc;
+}
+
+static int set_variable(char *variable, const char *value, struct err *err)
+{
+    if (cstr_eq(variable, value))
+        return 0;
+    if (scenario->read_only_variables)
+        return err_set(err, E_UNSUPPORTED, "the EFI variables are read-only");
+    int rc = attempt(POINT_WRITE, "write an EFI variable", err);
+    if (scenario->read_only_firmware && value[0]) /* or nothing could count a trial's boot */
+        rc = 0;
+    if (rc == 0)
+        STR_MUST_COPY(variable, sizeof world.default_entry, str_of(value));
+    return rc;
+}
+
+int boot_entry_choose(const char *once, const char *afterwards, struct err *err)
+{
+    const int rc = set_variable(world.one_shot_entry, once, err);
+    return rc < 0 ? rc : set_variable(world.default_entry, afterwards, err);
 }
 
 /* A backup is the name of its cluster. */

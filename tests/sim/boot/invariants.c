@@ -37,7 +37,7 @@ static void check_configuration_trial_length(void)
 static void check_trial_length(void)
 {
     int64_t limit_ms = scenario->trial_s * INT64_C(1000);
-    if (machine.fault && !machine.trial_read_ms)
+    if ((machine.fault || has_defect(DEFECT_STATE)) && !machine.trial_read_ms)
         limit_ms = RELEASE_TRIAL_DEFAULT_S * INT64_C(1000);
     else if (machine.fault && machine.trial_read_ms - machine.booted_ms > limit_ms)
         limit_ms = machine.trial_read_ms - machine.booted_ms;

@@ -3,6 +3,8 @@
  * core/machine/boot_slots. At every power-on, each entry must be a complete release, and one of
  * them must be good.
  */
+#include <fnmatch.h>
+
 #include "kernel-glue/boot/early.h"
 #include "lib/port/disk_layout.h"
 #include "machine/install/efi_image.h"
@@ -167,6 +169,20 @@ static bool count_try(const struct menu_entry *e)
     return true;
 }
 
+/* An entry's ID is its name without the counter. */
+static const struct menu_entry *find_entry(const struct menu *menu, const char *pattern)
+{
+    for (const struct menu_entry *e = menu->entries; e < menu->entries + menu->count; e++) {
+        char id[PATH_BYTES];
+        const char *name = strrchr(e->path, '/') + 1;
+        STR_MUST_FORMAT(id, sizeof id, "%.*s%s", (int)strcspn(name, "+"), name,
+                        strchr(name, '+') ? strrchr(name, '.') : "");
+        if (fnmatch(pattern, id, 0) == 0)
+            return e;
+    }
+    return NULL;
+}
+
 void loader_boot(void)
 {
     struct menu menu;
@@ -182,6 +198,9 @@ void loader_boot(void)
     const struct menu_entry *best = menu.entries;
     for (size_t i = 1; i < menu.count; i++)
         best = precedes(menu.entries[i].path, best->path) ? &menu.entries[i] : best;
+    const struct menu_entry *by_default = find_entry(&menu, world.default_entry);
+    best = find_entry(&menu, world.one_shot_entry) ?: by_default ?: best;
+    world.one_shot_entry[0] = 0;
     machine.loader_entries[0] = 0;
     for (size_t i = 0; i < menu.count; i++) {
         const char *name = strrchr(menu.entries[i].path, '/') + 1;
@@ -195,8 +214,9 @@ void loader_boot(void)
     STR_MUST_COPY(machine.command_line, sizeof machine.command_line, str_of(best->options));
     const bool tries_arguments = loader_has_passed("keelson.arguments=trial");
     machine.on_trial = strchr(best->path, '+') && !tries_arguments;
-    machine.counted = count_try(best);
-    world.trials += machine.counted && !tries_arguments;
+    machine.counted = count_try(best) || (by_default && by_default != best);
+    world.trials += machine.on_trial && (machine.counted || !scenario->read_only_variables ||
+                                         (scenario->defect == DEFECT_STATE && !world.fault));
     world.argument_trials += tries_arguments && world.stage != PREPARING;
     REQUIRE(world.argument_trials <= (world.fault ? 3 : 1), "arguments are tried again and again");
     REQUIRE(!scenario->final_argument || !cstr_eq(best->version, NEW_VERSION) ||

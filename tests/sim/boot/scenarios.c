@@ -252,7 +252,8 @@ static bool reports_failed_arguments(void)
 #define HAS_ARGUMENTS     IN_FILE(GOOD_ARGUMENT), .final_argument = GOOD_ARGUMENT
 #define REQUESTS(word) \
     .argument = (word), .max_pods = GOOD_MAX_PODS, .trial_s = 30, .request = request_configuration
-#define BOOTS .finished = is_ready, .check = check_running_node
+#define WRITES_NOTHING .read_only_firmware = true, .read_only_variables = true
+#define BOOTS          .finished = is_ready, .check = check_running_node
 #define UPGRADES \
     .trial_s = 60, .request = request_upgrade, .finished = is_upgraded, .check = check_running_node
 #define ROLLS_BACK(text)                                                                    \
@@ -298,10 +299,15 @@ const struct scenario scenarios[] = {
      .request = press_power_button, .finished = has_restarted, .check = check_power},
     {"reset-keeping-configuration", .is_variant = true, .keep_configuration = true, POWER("Reset")},
     {"first-upgrade", .is_variant = true, .has_workload = true, UPGRADES},
-    {"upgrade-uncounted", .is_variant = true, .read_only_firmware = true, .from_trial = true,
-     UPGRADES},
-    {"rollback-uncounted", .is_variant = true, .read_only_firmware = true,
+    {"upgrade-uncounted", .is_variant = true, WRITES_NOTHING, .from_trial = true, UPGRADES},
+    {"rollback-uncounted", .is_variant = true, WRITES_NOTHING,
      FAILS_TRIAL(DEFECT_PODS, START_ERROR)},
+    {"rollback-unmounted", .is_variant = true, .no_hardware_watchdog = true, WRITES_NOTHING,
+     FAILS_TRIAL(DEFECT_STATE, "before it had mounted the state partition")},
+    {"upgrade-without-variables", .is_variant = true, .read_only_variables = true, UPGRADES},
+    {"upgrade-by-variables", .is_variant = true, .read_only_firmware = true, UPGRADES},
+    {"rollback-by-variables", .is_variant = true, .read_only_firmware = true,
+     FAILS_TRIAL(DEFECT_PANIC, "an early kernel panic")},
     {"rollback-workload", .is_variant = true, .has_workload = true,
      FAILS_TRIAL(DEFECT_WORKLOAD, "web is not ready")},
     {"rollback-process", .is_variant = true, FAILS_TRIAL(DEFECT_PROCESS, "dns keeps failing")},
@@ -314,10 +320,13 @@ const struct scenario scenarios[] = {
      ROLLS_BACK("hides the XBOOTLDR partition")},
     {"arguments", .is_variant = true, REQUESTS(GOOD_ARGUMENT), .final_argument = GOOD_ARGUMENT,
      .finished = is_configured, .check = check_configured},
-    {"arguments-removed", .is_variant = true, .read_only_firmware = true, IN_FILE(GOOD_ARGUMENT),
-     REQUESTS(""), .finished = is_configured, .check = check_configured},
+    {"arguments-removed", .is_variant = true, WRITES_NOTHING, IN_FILE(GOOD_ARGUMENT), REQUESTS(""),
+     .finished = is_configured, .check = check_configured},
     {"arguments-panic", .is_variant = true, HAS_ARGUMENTS, REQUESTS(PANIC_ARGUMENT),
      .cause = "an early kernel panic", .finished = is_reverted, .check = check_reverted},
+    {"arguments-by-variables", .is_variant = true, .read_only_firmware = true, HAS_ARGUMENTS,
+     REQUESTS(PANIC_ARGUMENT), .cause = "an early kernel panic", .finished = is_reverted,
+     .check = check_reverted},
     {"arguments-unhealthy", .is_variant = true, REQUESTS(NO_PODS_ARGUMENT), .cause = START_ERROR,
      .finished = is_reverted, .check = check_reverted},
     {"arguments-in-file", .is_variant = true, .flashed = true, HAS_ARGUMENTS, BOOTS},
@@ -330,6 +339,8 @@ const struct scenario scenarios[] = {
      .gives_up = {"no cluster runs before the backup is restored"}, .prepare = add_backup,
      .finished = is_ready, .check = check_restored},
     {"arguments-upgrade", .is_variant = true, HAS_ARGUMENTS, UPGRADES},
+    {"arguments-rollback-by-variables", .is_variant = true, .read_only_firmware = true,
+     HAS_ARGUMENTS, FAILS_TRIAL(DEFECT_PANIC, "an early kernel panic")},
     {"arguments-rollback", .is_variant = true, HAS_ARGUMENTS,
      FAILS_TRIAL(DEFECT_PANIC, "an early kernel panic")},
     {0},

@@ -74,7 +74,8 @@ enum defect {
     DEFECT_NOT_READY,
     DEFECT_SYSTEM_IMAGE,
     DEFECT_FREEZE,
-    DEFECT_PANIC /* before PID 1 */
+    DEFECT_STATE, /* its partition does not mount */
+    DEFECT_PANIC  /* before PID 1 */
 };
 enum watchdog_id { GUARD, SOFTWARE_WATCHDOG, HARDWARE_WATCHDOG, WATCHDOG_COUNT };
 
@@ -84,10 +85,11 @@ struct scenario {
     bool flashed;       /* starts from the disk image, not from a node that has run */
     const char *config; /* added to keelson.yaml */
     bool no_hardware_watchdog, read_only_firmware, loader_misses_slot_b;
-    enum defect defect;    /* of NEW_VERSION */
-    bool from_trial;       /* the faults begin with the boot of NEW_VERSION */
-    bool has_workload;     /* so a release waits for the leader's verdict */
-    const char *slow_step; /* takes longer than its first time limit */
+    bool read_only_variables; /* of the firmware */
+    enum defect defect;       /* of NEW_VERSION */
+    bool from_trial;          /* the faults begin with the boot of NEW_VERSION */
+    bool has_workload;        /* so a release waits for the leader's verdict */
+    const char *slow_step;    /* takes longer than its first time limit */
     int trial_s, max_pods;
     const char *argument;       /* of the kernel, in the NodeConfiguration; "": an empty list */
     const char *final_argument; /* that the machine must run with in the end; or NULL */
@@ -116,6 +118,7 @@ extern struct world {
     struct sim_disk disks[DISK_COUNT];
     int boot_disk;
     bool prefers_second_disk;
+    char one_shot_entry[64], default_entry[64]; /* systemd-boot's EFI variables */
     const char *crash; /* what pstore or a watchdog has recorded; or NULL */
     bool new_release_probed, confirmed, uploaded, may_erase;
     struct api_change *last_change; /* the API's objects */

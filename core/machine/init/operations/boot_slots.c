@@ -11,6 +11,7 @@
 #include "drivers/boot/disk_layout.h"
 #include "drivers/boot/efi_boot.h"
 #include "drivers/boot/system_image.h"
+#include "drivers/install/boot_entry.h"
 #include "kernel-glue/boot/early.h"
 #include "lib/base/mem.h"
 #include "lib/base/str_buffer.h"
@@ -179,13 +180,11 @@ int boot_slots_confirm(struct slots *s, struct err *err)
     return slots_confirm(s, err);
 }
 
-int boot_slots_open(struct boot_slots *b, struct arena *a, const char *state_dir, bool write,
-                    struct err *err)
+static void init(struct boot_slots *b, struct arena *a)
 {
     *b = (struct boot_slots){
         .slots = {.arena = a,
                   .at = {{.partition = PARTITION_ESP}, {.partition = PARTITION_BOOT}},
-                  .system = &b->system,
                   .running_version = keelson_version,
                   .running_system_name = b->system_name,
                   .boot_id = b->boot_id,
@@ -193,11 +192,32 @@ int boot_slots_open(struct boot_slots *b, struct arena *a, const char *state_dir
                   .find_crash = crash_record_find,
                   .check_kernel = efi_boot_is_secure() ? check_signature : NULL,
                   .find_command_line = find_command_line,
+                  .choose_entry = bios_boot_is_used() ? NULL : boot_entry_choose,
                   .secure_boot = efi_boot_is_secure(),
                   .booted_with = boot_slots_booted_with(),
                   .legacy_bios = bios_boot_is_used()},
         .lock_fd = -1,
         .partition_fds = {-1, -1}};
+}
+
+int boot_slots_take_try(struct arena *a, bool *ret_on_trial, struct err *err)
+{
+    struct boot_slots b;
+    init(&b, a);
+    int rc = read_partitions(&b, false, err);
+    *ret_on_trial = slots_on_trial(&b.slots) || b.slots.booted_with == SLOTS_TRIAL_ARGUMENTS;
+    if (rc == 0 && slots_have_try_left(&b.slots) && (rc = read_partitions(&b, true, err)) == 0 &&
+        slots_have_try_left(&b.slots))
+        rc = slots_take_try(&b.slots, err);
+    close_partitions(&b);
+    return rc;
+}
+
+int boot_slots_open(struct boot_slots *b, struct arena *a, const char *state_dir, bool write,
+                    struct err *err)
+{
+    init(b, a);
+    b->slots.system = &b->system;
     if (!file_exists(FILE_HERE, DEVICE_DISK))
         return err_set(err, E_UNSUPPORTED,
                        "this node runs without a disk, so it has no boot slots");

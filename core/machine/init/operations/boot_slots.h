@@ -17,6 +17,9 @@ struct boot_slots {
 int boot_slots_open(struct boot_slots *b, struct arena *a, const char *state_dir, bool write,
                     struct err *err) MUST_CHECK;
 void boot_slots_close(struct boot_slots *b);
+/* Before the state partition is mounted: takes this boot's try if the boot loader has not.
+ * *ret_on_trial is also set after a failure, as far as that is known. */
+int boot_slots_take_try(struct arena *a, bool *ret_on_trial, struct err *err) MUST_CHECK;
 /* slots_confirm, if the system image is mounted. */
 int boot_slots_confirm(struct slots *s, struct err *err) MUST_CHECK;
 /* From the kernel's command line. */

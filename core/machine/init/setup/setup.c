@@ -17,6 +17,7 @@
 #include "lib/port/secret_file.h"
 
 static int (*const handlers[STEP__COUNT])(struct setup *s, struct err *err) = {
+    [STEP_PANIC_RECORD] = setup_panic_record,
     [STEP_TRIAL_WATCHDOG] = setup_trial_watchdog,
     [STEP_TRIAL_BEGIN] = setup_trial_begin,
     [STEP_FIND_DISK] = setup_disk,

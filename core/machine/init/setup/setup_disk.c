@@ -5,9 +5,24 @@
 #include "drivers/boot/ext4_tools.h"
 #include "drivers/boot/state_fs.h"
 #include "drivers/boot/system_image.h"
+#include "lib/base/log.h"
 #include "lib/codec/backup_partition.h"
 #include "machine/init/operations/boot_slots.h"
 #include "machine/init/setup/setup_int.h"
+
+enum { ARENA_BYTES = 4 << 20 };
+
+/* A failure does not stop the boot: the try is taken again once the state partition is mounted. */
+static bool take_try(void)
+{
+    CLEANUP_ARENA struct arena a;
+    struct err why = {0};
+    bool on_trial = false;
+    arena_init(&a, ARENA_BYTES);
+    if (boot_slots_take_try(&a, &on_trial, &why) < 0)
+        log_warn("cannot count this boot in the boot slots: %s", why.text);
+    return on_trial;
+}
 
 int setup_disk(struct setup *s, struct err *err)
 {
@@ -21,6 +36,7 @@ int setup_disk(struct setup *s, struct err *err)
         .reset = attributes & STATE_ATTRIBUTE_RESET,
         .keep_configuration = attributes & STATE_ATTRIBUTE_KEEP_CONFIGURATION,
         .secure_boot = efi_boot_is_secure(),
+        .on_trial = take_try(),
     };
     step_result_put(s->result, &r);
     return 0;

@@ -34,6 +34,7 @@ int setup_trial_begin(struct setup *s, struct err *err) MUST_CHECK;
 int setup_arguments(struct setup *s, struct err *err) MUST_CHECK;
 int setup_seed(struct setup *s, struct err *err) MUST_CHECK;
 int setup_config_salvage(struct setup *s, struct err *err) MUST_CHECK;
+int setup_panic_record(struct setup *s, struct err *err) MUST_CHECK;
 int setup_panic_log(struct setup *s, struct err *err) MUST_CHECK;
 int setup_host(struct setup *s, struct err *err) MUST_CHECK;
 int setup_install_find(struct setup *s, struct err *err) MUST_CHECK;

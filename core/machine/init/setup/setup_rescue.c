@@ -1,4 +1,6 @@
-/* The setup steps for a node in trouble: config-salvage and panic-log. See setup.h. */
+/* The setup steps for a node in trouble: config-salvage, panic-record and panic-log. See
+ * setup.h. */
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "drivers/boot/crash_record.h"
@@ -14,6 +16,7 @@
 #include "machine/rescue/salvage.h"
 
 enum { ARENA_MAX_BYTES = 8 * 1024 * 1024, PARTS_MAX = 64 };
+enum { DUMP_MAX_S = 5 }; /* between two records of one panic; a reboot takes longer */
 
 int setup_config_salvage(struct setup *s, struct err *err)
 {
@@ -86,21 +89,32 @@ static int store_dump(struct arena *a, const struct dump *d, const char *directo
 }
 
 /* The records are EFI variables, for which there is little room, so they are removed once they
- * are stored. */
+ * are stored. Their names sort by time, and several boots may have left some. */
 static int collect(const char *directory, struct err *err)
 {
     CLEANUP_ARENA struct arena a;
     struct dump dump = {0};
     arena_init(&a, ARENA_MAX_BYTES);
     const char *const *records = sysfs_list(&a, CRASH_RECORD_DIR "/dmesg-*");
-    for (const char *const *path = records; *path; path++)
-        add_record(&dump, sysfs_bytes(&a, CRASH_RECORD_DIR, sysfs_name(*path)),
-                   file_time(FILE_HERE, *path));
-    int rc = dump.number ? store_dump(&a, &dump, directory, err) : 0;
+    int rc = 0;
+    for (const char *const *path = records; rc == 0 && *path; path++) {
+        const int64_t time_s = file_time(FILE_HERE, *path);
+        add_record(&dump, sysfs_bytes(&a, CRASH_RECORD_DIR, sysfs_name(*path)), time_s);
+        if (path[1] && llabs(file_time(FILE_HERE, path[1]) - time_s) <= DUMP_MAX_S)
+            continue;
+        rc = dump.number ? store_dump(&a, &dump, directory, err) : 0;
+        dump = (struct dump){0};
+    }
     for (const char *const *path = records; rc == 0 && *path; path++)
         if (file_remove(FILE_HERE, *path) < 0)
             log_warn("cannot remove %s", *path);
     return rc;
+}
+
+int setup_panic_record(struct setup *s, struct err *err)
+{
+    (void)s;
+    return crash_record_start(err);
 }
 
 int setup_panic_log(struct setup *s, struct err *err)

@@ -196,6 +196,18 @@ static void a_panic_goes_to_the_boot_that_had_it(void **state)
     assert_string_equal(messages(-2), "a panic");
 }
 
+static void the_panic_of_a_boot_without_a_log_follows_the_previous_boot(void **state)
+{
+    (void)state;
+    boot("a");
+    assert_int_equal(append("one"), 0);
+    assert_int_equal(append("two"), 0);
+    boot("c");
+    assert_int_equal(log_files_add_panic(&files, STR("<0>[    0.000000] panic\n"), INT32_MAX, NULL),
+                     0);
+    assert_string_equal(messages(-1), "one two panic");
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -207,6 +219,7 @@ int main(void)
         TEST(files_that_were_not_moved_yet_are_the_previous_boot),
         TEST(a_write_that_does_not_fit_leaves_no_partial_line),
         TEST(a_panic_goes_to_the_boot_that_had_it),
+        TEST(the_panic_of_a_boot_without_a_log_follows_the_previous_boot),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -126,6 +126,20 @@ static void independent_steps_overlap_and_the_rest_waits_for_ready(void **state)
     assert_int_equal(m.count[BOOT_ACTION_SHOW_RESCUE] + m.count[BOOT_ACTION_STOP_PODS], 0);
 }
 
+static void panics_are_recorded_before_any_driver_is_loaded(void **state)
+{
+    static const enum boot_step loads[] = {STEP_FIND_DISK, STEP_NICS, STEP_POD_MODULES, STEP_NONE};
+    (void)state;
+    m.held[STEP_PANIC_RECORD] = true;
+    SEND(BOOT_EVENT_START);
+    for (const enum boot_step *step = loads; *step; step++)
+        assert_int_equal(m.runs[*step], 0);
+    FINISH(STEP_PANIC_RECORD, .rc = -E_IO,
+           .message = "no module"); /* the boot does not depend on it */
+    for (const enum boot_step *step = loads; *step; step++)
+        assert_int_equal(m.runs[*step], 1);
+}
+
 static void a_new_node_waits_for_the_clock_and_its_dhcp_name(void **state)
 {
     (void)state;
@@ -425,6 +439,7 @@ static void start_trial(void)
 {
     m.results[STEP_TRIAL_BEGIN].seconds = 90;
     deliver((struct boot_event){.type = BOOT_EVENT_START});
+    end_step(STEP_PANIC_RECORD, m.results[STEP_PANIC_RECORD]);
     FINISH(STEP_FIND_DISK, .rc = -E_AGAIN);
 }
 
@@ -545,6 +560,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         BOOT_TEST(independent_steps_overlap_and_the_rest_waits_for_ready),
+        BOOT_TEST(panics_are_recorded_before_any_driver_is_loaded),
         BOOT_TEST(a_new_node_waits_for_the_clock_and_its_dhcp_name),
         BOOT_TEST(stored_network_settings_void_the_first_address),
         BOOT_TEST(a_slow_disk_does_not_use_up_the_wait_for_dhcp),
