@@ -24,6 +24,16 @@ bool node_configuration_is_rebooting(const struct json *status)
     return trial_reason_of(status) == TRIAL_REASON_REBOOTING;
 }
 
+bool node_configuration_awaits_drain(const struct json *machine)
+{
+    const struct json *spec = json_path(machine, "spec.configuration");
+    const struct json *status = json_path(machine, "status.configuration");
+    return str_is(json_path_str(spec, "drain"), "Required") &&
+           node_configuration_in_progress(machine) &&
+           str_eq(json_path_str(status, "request"), json_path_str(spec, "request")) &&
+           trial_reason_of(status) == TRIAL_REASON_DRAINING;
+}
+
 bool node_configuration_has_confirmation(const struct json *machine)
 {
     const struct str request = json_path_str(machine, "spec.configuration.request");

@@ -10,6 +10,10 @@
 enum { CONFIGURATION_BOOT_S = 300 };
 
 bool node_configuration_is_rebooting(const struct json *status);
+/* A request with `drain: Required` does not reboot its node. The node reports the reason Draining
+ * instead, until the leader has drained it and set `drain: Done`. Whether it is waiting for that:
+ */
+bool node_configuration_awaits_drain(const struct json *machine);
 /* Whether the node of this NodeMachine has a request that has neither ended nor expired. */
 bool node_configuration_in_progress(const struct json *machine);
 /* The phase in which its request has ended, or NULL. */

@@ -86,6 +86,19 @@ bool trial_awaits_workloads(const struct json *machine, const struct json *trial
            reason == TRIAL_REASON_WORKLOAD_NOT_READY_ELSEWHERE;
 }
 
+bool trial_follows_drain(const struct json *machine, const struct json *trial)
+{
+    return str_is(json_path_str(trial, "subject"), "release") ||
+           str_is(json_path_str(subject_in(machine, "spec", trial), "drain"), "Done");
+}
+
+bool trial_awaits_recall(const struct json *machine, const struct json *trial)
+{
+    const char *phase = trial_phase(machine, trial);
+    return (cstr_eq(phase, "RolledBack") || cstr_eq(phase, "Reverted")) &&
+           trial_follows_drain(machine, trial);
+}
+
 int64_t trial_length_ms(const struct json *machine, const struct json *trial)
 {
     const int64_t seconds = json_path_i64(subject_in(machine, "spec", trial), "trialSeconds", 0);

@@ -6,8 +6,10 @@
  *   1. Before the change, the leader stores the baseline in the NodeMachine's spec.trial.
  *   2. After it, the node checks itself against the baseline. While that passes, its phase Trial
  *      has a reason that concerns the workloads.
- *   3. While it does, the leader lifts an Upgrade's cordon, and renews spec.trial.verdict.
+ *   3. While it does, the leader lifts its drain's cordon, and renews spec.trial.verdict.
  *   4. The node confirms on a positive verdict. Otherwise its own deadline undoes the change.
+ *   5. If the node was drained for it, the baseline then stays until the leader has moved back the
+ *      pods that fail on other nodes (controlplane/controllers/upgrade/recall.c).
  *
  * A node stops waiting for a verdict that is not renewed, unless spec.trial has verdictRequired.
  * spec.trial.subject names the member of the spec and of the status that has the request and the
@@ -34,6 +36,8 @@ void trial_set_message(struct arena *a, struct json *status, enum trial_reason r
 /* The phase that the node reports for the trial's request, or "". */
 const char *trial_phase(const struct json *machine, const struct json *trial);
 bool trial_awaits_workloads(const struct json *machine, const struct json *trial);
+bool trial_follows_drain(const struct json *machine, const struct json *trial);
+bool trial_awaits_recall(const struct json *machine, const struct json *trial); /* step 5 */
 int64_t trial_length_ms(const struct json *machine, const struct json *trial);
 /* How long the node waits for a verdict, or for its renewal. */
 int64_t trial_verdict_timeout_ms(const struct json *machine, const struct json *trial);

@@ -3,6 +3,7 @@
 
 static const char *const names[] = {
     [TRIAL_REASON_OTHER] = "Other",
+    [TRIAL_REASON_DRAINING] = "Draining",
     [TRIAL_REASON_REBOOTING] = "Rebooting",
     [TRIAL_REASON_SHUTTING_DOWN] = "ShuttingDown",
     [TRIAL_REASON_AWAITING_VERDICT] = "AwaitingVerdict",

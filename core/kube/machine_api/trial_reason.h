@@ -9,6 +9,7 @@
 
 enum trial_reason {
     TRIAL_REASON_OTHER,
+    TRIAL_REASON_DRAINING,      /* it waits for that before it reboots into kernel arguments */
     TRIAL_REASON_REBOOTING,     /* into, or out of, a configuration's kernel arguments */
     TRIAL_REASON_SHUTTING_DOWN, /* during the trial of a release, which rolls it back */
     /* The node has passed its own checks, and waits for its workloads. */

@@ -16,8 +16,9 @@
  * With a new firewall, the last check is an administrator's confirmation
  * (controlplane/api/machine/firewall.h).
  *
- * New kernel arguments need a reboot before the trial, and another one unless it is confirmed. The
- * request continues from the record in the boot slots (machine/boot_slots/arguments.h).
+ * New kernel arguments need a drain and a reboot before the trial, and another reboot unless it is
+ * confirmed. The request continues from the record in the boot slots
+ * (machine/boot_slots/arguments.h).
  */
 #include "kube/machine_api/node_configuration.h"
 #include "lib/base/limits.h"
@@ -28,7 +29,7 @@
 #include "machine/agent/trial.h"
 
 enum { RETRY_MS = 1000, BUSY_MS = 200, CALL_TIMEOUT_MS = 10000, ID_BYTES = 64, PATH_BYTES = 400 };
-enum { PROBE_AGAIN_MS = 300, BASELINE_MS = 30000, FAILURE_BYTES = 512 };
+enum { PROBE_AGAIN_MS = 300, BASELINE_MS = 30000, DRAIN_POLL_MS = 2000, FAILURE_BYTES = 512 };
 
 struct configuration {
     struct machine_agent *agent;
@@ -219,22 +220,29 @@ static void tried(void *ctx, const struct operation_result *r)
     c->running = NULL;
 }
 
+/* Ends the request if so. */
+static bool is_superseded(struct configuration *c, const struct json *layers)
+{
+    static const char why[] = "the NodeConfigurations have changed since the request";
+    if (str_is(json_path_str(layers, "revision"), c->revision))
+        return false;
+    if (!revert_arguments(c, TRIAL_REASON_OTHER, why))
+        set_phase(c, "Superseded", TRIAL_REASON_OTHER, why);
+    resume_in(c, 0);
+    return true;
+}
+
 static void got_layers(void *ctx, const struct client_reply *r)
 {
     struct configuration *c = ctx;
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     struct json *layers = read_reply(c, &a, r);
-    if (!layers)
+    if (!layers || is_superseded(c, layers))
         return;
     if (c->options->control_plane) /* its rules could lock the administrator out */
         json_remove(layers, "firewallConfirmed");
-    if (!str_is(json_path_str(layers, "revision"), c->revision)) {
-        static const char why[] = "the NodeConfigurations have changed since the request";
-        if (!revert_arguments(c, TRIAL_REASON_OTHER, why))
-            set_phase(c, "Superseded", TRIAL_REASON_OTHER, why);
-        resume_in(c, 0);
-    } else if (r->body.n > OPERATION_JSON_MAX_BYTES - 2 * KERNEL_ARGUMENTS_BYTES) {
+    if (r->body.n > OPERATION_JSON_MAX_BYTES - 2 * KERNEL_ARGUMENTS_BYTES) {
         refuse(c, "the node's NodeConfigurations exceed 1 MiB together");
     } else if (c->options->control_plane && json_path_bool(layers, "withheld", false)) {
         refuse(c, "secrets of the control plane reach only nodes with the label "
@@ -247,6 +255,48 @@ static void got_layers(void *ctx, const struct client_reply *r)
     } else {
         c->tried = operate(c, OPERATION_CONFIGURATION_TRY, layers, tried);
     }
+}
+
+/* ---- the drain before a reboot ---- */
+
+static void got_layers_in_drain(void *ctx, const struct client_reply *r)
+{
+    struct configuration *c = ctx;
+    CLEANUP_ARENA struct arena a;
+    struct json *layers;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    c->call = NULL;
+    /* Not read_reply: another reason in the status would interrupt the drain. */
+    if (r->rc == 0 && json_parse(&a, r->body, &json_options_trusted, &layers, NULL) == 0 &&
+        is_superseded(c, layers))
+        c->reboot.active = false;
+    else
+        resume_in(c, DRAIN_POLL_MS);
+}
+
+/* False: the reboot may go on. The owner ends a drain by changing the NodeConfigurations. */
+static bool await_drain(struct configuration *c, const struct json *spec)
+{
+    const char *obstacle = json_path_cstr(spec, "drainMessage");
+    char text[sizeof c->message];
+    if (!c->reboot.checked || c->reboot.reverts ||
+        !str_is(json_path_str(spec, "request"), c->request) ||
+        !str_is(json_path_str(spec, "drain"), "Required"))
+        return false;
+    if (json_path_bool(spec, "expired", false)) {
+        c->reboot.active = false;
+        str_shorten_format(text, sizeof text,
+                           "its drain has not ended in time: %s. Remove that obstacle or drain the "
+                           "node yourself, and retry",
+                           obstacle);
+        refuse(c, text);
+        return true;
+    }
+    str_shorten_format(text, sizeof text, "draining for kernel.arguments%s%s",
+                       obstacle[0] ? ": " : "", obstacle);
+    set_phase(c, "Applying", TRIAL_REASON_DRAINING, text);
+    get_layers(c, got_layers_in_drain);
+    return true;
 }
 
 /* ---- confirming it ---- */
@@ -372,6 +422,7 @@ static void adopt(struct configuration *c, const struct json *spec, const struct
     take_request(c, spec);
     set_phase(c, json_path_cstr(status, "phase"), trial_reason_of(status),
               json_path_cstr(status, "message"));
+    c->tried = c->reason != TRIAL_REASON_DRAINING;
     c->was_rebooting = cstr_eq(c->phase, "Applying") && node_configuration_is_rebooting(status);
 }
 
@@ -459,7 +510,8 @@ static void advance(struct configuration *c, const struct json *machine, const s
     if (!c->reboot.active && (withdrawn || !in_progress(c)))
         revert_arguments(c, TRIAL_REASON_OTHER, "the request expired or was withdrawn");
     if (c->reboot.active) {
-        advance_reboot(c, status, withdrawn);
+        if (!await_drain(c, spec))
+            advance_reboot(c, status, withdrawn);
         return;
     }
     if (c->reboot.has_stopped_pods) { /* in vain: take pods again once the API has the outcome */

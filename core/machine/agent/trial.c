@@ -136,7 +136,8 @@ static void check_workloads(struct trial *t)
     const int64_t now_ms = loop_now_ms(machine_agent_options(t->agent)->loop);
     const bool of_release = cstr_eq(t->options.subject, "release");
     const bool required = json_path_bool(t->baseline, "verdictRequired", false);
-    const bool drained = of_release && json_path_bool(t->node, "spec.unschedulable", false);
+    const bool drained = (of_release || trial_follows_drain(t->machine, t->baseline)) &&
+                         json_path_bool(t->node, "spec.unschedulable", false);
     const struct json *verdict = json_get(t->baseline, "verdict");
     const int64_t sequence = json_path_i64(verdict, "sequence", 0);
     const bool passed = json_path_bool(verdict, "passed", false);

@@ -1,5 +1,6 @@
 /* The part of call.h that is linked into the simulated program. */
 #include "lib/base/assert.h"
+#include "lib/base/limits.h"
 #include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 #include "machine/agent/agent.h"
@@ -49,19 +50,41 @@ static void respond(void *ctx)
     copy.done(copy.ctx, &copy.call.result);
 }
 
+static void respond_for_host(void *ctx, const struct operation_result *of_operation)
+{
+    struct pending *p = ctx;
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    p->call.result = *of_operation;
+    if (of_operation->body) {
+        struct json *body = json_clone(&a, of_operation->body);
+        for (const struct json *m = json_first(p->call.addition); m; m = m->next)
+            json_set_key(&a, body, m->key, json_clone(&a, m));
+        p->call.result.body = body;
+    }
+    respond(p);
+}
+
 static int request(void *self, enum machine_operation operation, const struct json *arguments,
                    int fd, operation_done_fn *done, void *ctx)
 {
     struct appliance_call call = {.operation = operation, .arguments = arguments, .result.fd = -1};
     struct pending *p = pending;
-    if (!world_call(APPLIANCE_CALL, &call))
+    const bool served = world_call(APPLIANCE_CALL, &call);
+    if (!served && !call.addition)
         return of_host.request(self, operation, arguments, fd, done, ctx);
     for (; p->done; p++)
         ASSERT(p + 1 < pending + MAX_PENDING);
     *p = (struct pending){.call = call, .done = done, .ctx = ctx};
     loop_timer_init(&p->timer, respond, p);
-    loop_timer_set(loop, &p->timer, call.delay_ms);
-    return 0;
+    if (served) {
+        loop_timer_set(loop, &p->timer, call.delay_ms);
+        return 0;
+    }
+    const int rc = of_host.request(self, operation, arguments, fd, respond_for_host, p);
+    if (rc < 0)
+        p->done = NULL;
+    return rc;
 }
 
 static void cancel(void *self, void *ctx)
@@ -69,6 +92,7 @@ static void cancel(void *self, void *ctx)
     of_host.cancel(self, ctx);
     for (struct pending *p = pending; p < pending + MAX_PENDING; p++)
         if (p->done && p->ctx == ctx) {
+            of_host.cancel(self, p);
             loop_timer_cancel(loop, &p->timer);
             p->done = NULL;
         }

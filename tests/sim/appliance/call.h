@@ -21,6 +21,8 @@ struct appliance_call {
     int64_t delay_ms;
     /* Unless this is set: then the call is repeated after delay_ms, without its arguments. */
     void *running;
+    /* Of an operation that is left to the host: members for its result, or NULL. */
+    const struct json *addition;
 };
 
 #endif

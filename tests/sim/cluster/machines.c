@@ -129,8 +129,11 @@ static long serve_call(int machine, int operation, void *argument)
         return slots_serve(&machines[machine], argument) || restic_serve(machine, argument) ||
                encryption_serve(machine, argument);
     const long table = containers_call(machine, operation, argument);
-    if (operation == TABLE_START && !slots_run_containers(&machines[machine]))
-        containers_crash(((struct table_request *)argument)->container);
+    if (operation == TABLE_START) {
+        struct fake_container *c = ((struct table_request *)argument)->container;
+        if (!slots_run_containers(&machines[machine], c->pod->name))
+            containers_crash(c);
+    }
     return table;
 }
 

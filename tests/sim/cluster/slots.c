@@ -25,6 +25,8 @@ static struct disk_state {
     bool timed_out, reboots, erases;
     const char *flawed_version;
     enum release_flaw flaw;
+    const char *good_arguments;    /* or NULL */
+    enum slot_state new_arguments; /* those of the attempt: EMPTY, ARMED or SPENT */
 } disks[MACHINES];
 
 static struct slot *booted(struct disk_state *d)
@@ -58,9 +60,21 @@ bool slots_are_switching(const struct machine *m)
     return booted(&disks[m->id])->state != GOOD || other(&disks[m->id])->state == ARMED;
 }
 
-bool slots_run_containers(const struct machine *m)
+const char *slots_arguments(const struct machine *m)
 {
-    return !has_flaw(&disks[m->id], slots_version(m), RELEASE_NO_CONTAINERS);
+    const struct disk_state *d = &disks[m->id];
+    return d->new_arguments == SPENT ? json_path_cstr(d->attempt, "arguments")
+                                     : d->good_arguments ?: "";
+}
+
+bool slots_run_containers(const struct machine *m, const char *pod)
+{
+    const struct disk_state *d = &disks[m->id];
+    if (str_starts(str_of(pod), STR(FRAGILE_POD)) &&
+        (has_flaw(d, slots_version(m), RELEASE_BREAKS_POD) ||
+         cstr_eq(slots_arguments(m), BREAKING_ARGUMENT)))
+        return false;
+    return !has_flaw(d, slots_version(m), RELEASE_NO_CONTAINERS);
 }
 
 const char *slots_release(int minor_step, int patch)
@@ -98,6 +112,9 @@ void slots_boot(struct machine *m)
                                      json_path_cstr(d->attempt, "check"))
                           : "the trial was interrupted");
     }
+    if (d->new_arguments == SPENT)
+        note(d, "phase", "RolledBack");
+    d->new_arguments = d->new_arguments == ARMED ? SPENT : EMPTY;
     d->timed_out = d->reboots = false;
     sim_trace("node%d boots %s", m->id + 1, slots_version(m));
     world_write(m->id, BOOTED_RELEASE_FILE, str_of(slots_version(m)));
@@ -133,7 +150,7 @@ static struct json *describe(struct disk_state *d)
         if (s->state != EMPTY)
             json_set_cstr(a, entry, "version", s->version);
     }
-    if (d->attempt)
+    if (d->attempt && !json_get(d->attempt, "arguments"))
         json_set(a, result, "attempt", json_clone(a, d->attempt));
     json_set_bool(a, result, "onTrial", booted(d)->state != GOOD);
     return result;
@@ -196,7 +213,15 @@ static int perform(struct machine *m, struct appliance_call *call, struct err *e
     case OPERATION_RESET:
         d->reboots = d->erases = true;
         return 0;
+    case OPERATION_ARGUMENTS_TRY:
+        if (!json_path_bool(call->arguments, "dryRun", false)) {
+            d->attempt = json_clone(&sim.arena, call->arguments);
+            d->new_arguments = ARMED;
+            d->reboots = true;
+        }
+        return 0;
     default:
+        d->reboots = call->operation == OPERATION_ARGUMENTS_REVERT;
         if (check[0]) {
             note(d, "check", check);
             note(d, "checkReason", json_path_cstr(call->arguments, "checkReason"));
@@ -205,12 +230,43 @@ static int perform(struct machine *m, struct appliance_call *call, struct err *e
     }
 }
 
+/* What an appliance adds to a host's operations. A NodeConfiguration has at most one argument. */
+static bool serve_configuration(struct machine *m, struct appliance_call *call)
+{
+    struct disk_state *d = &disks[m->id];
+    struct arena *a = &sim.arena;
+    const char *wanted = "";
+    if (call->operation == OPERATION_CONFIGURATION_STATUS && json_get(d->attempt, "arguments")) {
+        struct json *addition = json_new(a, JSON_OBJECT);
+        struct json *state = json_object_at(a, addition, "kernelArguments");
+        json_set_cstr(a, state, "current", slots_arguments(m));
+        json_set(a, state, "attempt", json_clone(a, d->attempt));
+        json_set_bool(a, state, "onTrial", d->new_arguments == SPENT);
+        call->addition = addition;
+    } else if (call->operation == OPERATION_CONFIGURATION_CONFIRM && d->new_arguments == SPENT) {
+        d->good_arguments = slots_arguments(m);
+        d->new_arguments = EMPTY;
+    }
+    if (call->operation != OPERATION_CONFIGURATION_TRY)
+        return false;
+    JSON_EACH (layer, json_get(call->arguments, "layers"))
+        if (json_path(layer, "config.kernel.arguments"))
+            wanted = json_cstr(json_first(json_path(layer, "config.kernel.arguments")));
+    if (cstr_eq(wanted, slots_arguments(m)))
+        return false;
+    struct json *body = json_new(a, JSON_OBJECT);
+    json_set_cstr(a, body, "kernelArguments", sim_text("%s", wanted));
+    call->result.message = "";
+    call->result.body = body;
+    return true;
+}
+
 bool slots_serve(struct machine *m, struct appliance_call *call)
 {
     struct err err = {0};
-    if (call->operation != OPERATION_RESET &&
-        (call->operation < OPERATION_RELEASE_STATUS || call->operation > OPERATION_RELEASE_CONFIRM))
-        return false;
+    if (call->operation != OPERATION_RESET && (call->operation < OPERATION_RELEASE_STATUS ||
+                                               call->operation > OPERATION_ARGUMENTS_REVERT))
+        return serve_configuration(m, call);
     call->result.rc = perform(m, call, &err);
     call->result.message = sim_text("%s", err.text);
     call->result.body = call->result.rc ? NULL : describe(&disks[m->id]);

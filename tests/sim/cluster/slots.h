@@ -2,6 +2,7 @@
  * The boot slots of simulated appliances, and the operations that PID 1 would run for the machine
  * agent (tests/sim/appliance/call.h). As in core/machine/boot_slots/slots.h, an activated slot
  * boots once, and any reboot before it is confirmed rolls it back. So does the end of its trial.
+ * Kernel arguments likewise boot once, but their trial has only the supervisor's deadline.
  *
  * Invariant: while a control plane node is between two releases, no other node is.
  */
@@ -16,7 +17,11 @@ enum release_flaw {
     RELEASE_REFUSED,       /* staging fails with BAD_SIGNATURE */
     RELEASE_UNAVAILABLE,   /* staging fails for now, with CONNECTION_REFUSED */
     RELEASE_NO_CONTAINERS, /* every container crashes as it starts */
+    RELEASE_BREAKS_POD,    /* only those of FRAGILE_POD do */
 };
+
+#define FRAGILE_POD       "fragile" /* how its name begins */
+#define BREAKING_ARGUMENT "breaks"  /* for the kernel; it has the effect of RELEASE_BREAKS_POD */
 
 #define BAD_SIGNATURE      "its signature is invalid"
 #define CONNECTION_REFUSED "connection refused"
@@ -25,6 +30,7 @@ enum release_flaw {
 void slots_set_flaw(const struct machine *m, const char *version, enum release_flaw flaw);
 const char *slots_version(const struct machine *m); /* of the booted slot */
 bool slots_are_switching(const struct machine *m); /* from activation to confirmation or rollback */
+const char *slots_arguments(const struct machine *m); /* of its kernel */
 const char *slots_release(int minor_step,
                           int patch); /* relative to the one that machines start on */
 
@@ -34,6 +40,6 @@ void slots_boot(struct machine *m);            /* its power has come on */
 void slots_reinstall(const struct machine *m); /* while it is off; keeps the booted release */
 void slots_erase(const struct machine *m);
 bool slots_serve(struct machine *m, struct appliance_call *call); /* false: a host can do that */
-bool slots_run_containers(const struct machine *m);
+bool slots_run_containers(const struct machine *m, const char *pod);
 
 #endif

@@ -81,7 +81,7 @@ static void check_outcome(const struct upgrade *u, bool succeeded)
             if (upgraded && !cstr_eq(slots_version(m), u->version))
                 sim_fail("%s is Upgraded to %s, but runs %s", m->name, u->version,
                          slots_version(m));
-            if (upgraded && !slots_run_containers(m))
+            if (upgraded && !slots_run_containers(m, ""))
                 sim_fail("%s is Upgraded to a release that runs no container", m->name);
             if (succeeded && !upgraded && !cstr_eq(phase, "Skipped"))
                 sim_fail("the Upgrade has succeeded, but %s is %s", m->name, phase);

@@ -78,6 +78,39 @@ static void rolled_back(void)
         EXPECT(equals(slots_version(m), OLD_RELEASE));
 }
 
+/* The pod passes node4's trial on node5, and fails once node5's drain has moved it back. */
+static void strand_pod(bool interrupted)
+{
+    upgrading_begin(2);
+    upgrading_start_fragile();
+    slots_set_flaw(WORKER, NEW_RELEASE, RELEASE_BREAKS_POD);
+    upgrading_create("it", NEW_RELEASE, ONLY_WORKERS "trialSeconds: 200");
+    WITHIN(STAGING_S + 2 * NODE_S, upgrading_nodes("it", "^node4=Upgraded node5=Trial$"));
+    if (interrupted) {
+        machine_power_off(WORKER2);
+        machine_power_on(WORKER2);
+    }
+    WITHIN(200 + NODE_S, upgrading_is("it", "Failed", "^node5: rolled back", ""));
+    if (interrupted) { /* until the trial would have ended, the pod may only be slow */
+        THROUGHOUT(20, upgrading_cordoned("") ?: lacks(events_of("node5"), "PodMovedBack"));
+        signal_process(current_leader(), "control", SIGKILL);
+    }
+    WITHIN(interrupted ? 230 : 30, upgrading_fragile_is_on(WORKER2));
+    WITHIN(15, upgrading_cordoned("") ?: upgrading_left_no_request());
+    EXPECT(matches(events_of("node5"), "PodMovedBack [^\n]*default/fragile[^\n]*node4"));
+    EXPECT(equals(slots_version(WORKER), NEW_RELEASE));
+}
+
+static void stranded_pod(void)
+{
+    strand_pod(false);
+}
+
+static void stranded_by_power_cut(void)
+{
+    strand_pod(true);
+}
+
 static void take_turns(void)
 {
     upgrading_begin(2);
@@ -277,6 +310,8 @@ const struct scenario upgrade_scenarios[] = {
     {"upgrade/order", FOUR_NODES, order},
     {"upgrade/refused", FOUR_NODES, refused},
     {"upgrade/rolled-back", FOUR_NODES, rolled_back},
+    {"upgrade/stranded-pod", FOUR_NODES, stranded_pod},
+    {"upgrade/stranded-by-power-cut", FOUR_NODES, stranded_by_power_cut},
     {"upgrade/take-turns", FOUR_NODES, take_turns},
     {"upgrade/deleted-by-force", FOUR_NODES, deleted_by_force},
     {"upgrade/paused-on-trial", FOUR_NODES, paused_on_trial},

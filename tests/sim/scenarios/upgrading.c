@@ -100,6 +100,31 @@ void upgrading_start_pod(const char *name, const struct machine *m, const char *
     WITHIN(NODE_S, equals(condition(pod_path(name), "Ready"), "True"));
 }
 
+void upgrading_start_fragile(void)
+{
+    EXPECT(owner_patch(machine_node_path(WORKER2), "{\"spec\":{\"unschedulable\":true}}"));
+    deployment_start(FRAGILE_POD, 1, "",
+                     "affinity: {nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: "
+                     "{nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/hostname, "
+                     "operator: In, values: [node4, node5]}]}]}}}");
+    EXPECT(owner_patch(machine_node_path(WORKER2), "{\"spec\":{\"unschedulable\":false}}"));
+    EXPECT(owner_apply(upgrading_budget_path(FRAGILE_POD),
+                       "apiVersion: policy/v1\nkind: PodDisruptionBudget\n"
+                       "metadata: {name: keep-" FRAGILE_POD "}\n"
+                       "spec: {maxUnavailable: 1, selector: {matchLabels: {app: " FRAGILE_POD
+                       "}}}"));
+    EXPECT(upgrading_fragile_is_on(WORKER));
+}
+
+const char *upgrading_fragile_is_on(const struct machine *m)
+{
+    const struct json *pods =
+        json_get(fetch(CORE_API "/pods?labelSelector=app%3D" FRAGILE_POD), "items");
+    return equals_number(json_count(pods), 1)
+               ?: equals(json_path_cstr(json_first(pods), "spec.nodeName"), m->name)
+               ?: deployment_has_ready(FRAGILE_POD, 1);
+}
+
 const char *upgrading_budget_path(const char *app)
 {
     return sim_text("/apis/policy/v1/namespaces/default/poddisruptionbudgets/keep-%s", app);

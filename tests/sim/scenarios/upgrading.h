@@ -35,6 +35,11 @@ void upgrading_hold(const struct machine *m, bool on);
 const char *upgrading_cordoned(const char *nodes); /* exactly these, separated by spaces */
 const char *upgrading_left_no_request(void);
 
+/* Starts the Deployment FRAGILE_POD on node4. It runs only on workers, and its budget lets no pod
+ * go that is not ready. */
+void upgrading_start_fragile(void);
+const char *upgrading_fragile_is_on(const struct machine *m); /* with its only pod, and ready */
+
 /* owner: the kind of a controller that never replaces it; or NULL. Its label `app` is its name
  * without the digits. */
 void upgrading_start_pod(const char *name, const struct machine *m, const char *owner,

@@ -187,6 +187,7 @@ const struct default_role default_roles_controllers[] = {
     ROLE("revocation-controller", "patch|machine.keelson.dev|nodemachines\n"),
     ROLE("upgrade-controller",
          "update|machine.keelson.dev|upgrades upgrades/status nodemachines/release nodemachines/trial\n"
+         "update|machine.keelson.dev|nodemachines/configuration\ndelete|core|pods\n"
          "patch|machine.keelson.dev|nodemachines\ncreate delete|machine.keelson.dev|backups\n"
          "patch|core|nodes\ncreate|core|pods/eviction\n" EVENTS),
     /* Ours: scaling by the clock. */

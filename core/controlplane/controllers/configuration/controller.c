@@ -3,6 +3,7 @@
 
 #include "controlplane/controllers/trial/trial.h"
 #include "controlplane/controllers/upgrade/upgrade.h"
+#include "lib/release/format_gate.h"
 
 #define MACHINES_PATH "/apis/machine.keelson.dev/v1alpha1/nodemachines"
 
@@ -10,6 +11,7 @@ enum {
     TRIAL_DEFAULT_S = 120,
     RESPONSE_S = 120, /* beyond the trial, for a node to report its end */
     REBOOT_S = 3600,  /* instead: its pods' grace periods, and two boots */
+    DRAIN_S = 3600,   /* instead */
     POLL_MS = 1000,
     BATCH_MS = 50,
 };
@@ -98,6 +100,8 @@ static void start_node(struct configuration_controller *c, const struct configur
     json_set_i64(a, request, "trialSeconds", trial_s ? trial_s : TRIAL_DEFAULT_S);
     json_set_cstr(a, request, "startTime", plan_now_text(p));
     json_set_bool(a, request, "expired", false);
+    if (format_allows(ctl_format(c->unit.ctl), GATE_TYPED_TRIALS)) /* Draining is a reason */
+        json_set_cstr(a, request, "drain", "Required");
     const struct trial_change change = {
         .node = cache_get(c->nodes, "", n->name),
         .machine = cache_get(c->machines, "", n->name),
@@ -111,7 +115,7 @@ static void start_node(struct configuration_controller *c, const struct configur
 }
 
 /* By this leader's monotonic clock, so that no wall clock can expire a trial early or never. It
- * counts from when it first saw the request, or the start or end of a reboot. */
+ * counts from when it first saw the request, or the start or end of a drain or a reboot. */
 static void expire_if_overdue(struct configuration_controller *c, struct plan *p,
                               const struct configuration_node *n)
 {
@@ -121,14 +125,15 @@ static void expire_if_overdue(struct configuration_controller *c, struct plan *p
         return;
     const bool rebooting =
         node_configuration_is_rebooting(json_path(n->machine, "status.configuration"));
-    const uint64_t hash = str_hash(json_path_str(request, "request")) + rebooting;
+    const bool draining = node_configuration_awaits_drain(n->machine);
+    const int64_t extra_s = draining ? DRAIN_S : rebooting ? REBOOT_S : RESPONSE_S;
+    const uint64_t hash = str_hash(json_path_str(request, "request")) + (draining ? 2 : rebooting);
     if (hash != c->timed_request) {
         c->timed_request = hash;
         c->timed_since_ms = now_ms;
     }
     int64_t left_ms =
-        c->timed_since_ms - now_ms +
-        (json_path_i64(request, "trialSeconds", 0) + (rebooting ? REBOOT_S : RESPONSE_S)) * 1000;
+        c->timed_since_ms - now_ms + (json_path_i64(request, "trialSeconds", 0) + extra_s) * 1000;
     if (left_ms > 0) {
         plan_requeue(p, left_ms);
         return;

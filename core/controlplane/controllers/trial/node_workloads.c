@@ -196,6 +196,12 @@ bool node_workload_resolve(struct node_workloads *all, struct node_workload *w, 
     return !w->exempt;
 }
 
+bool node_workload_is_unedited(const struct node_workload *w, const struct json *entry)
+{
+    const int64_t version = json_path_i64(entry, "version", 0);
+    return !version || !w->version || version == w->version;
+}
+
 /* The taints that follow from the node's conditions excuse no workload. */
 static bool admits(struct arena *a, const struct json *node, const struct json *tolerations)
 {

@@ -42,7 +42,7 @@ struct comparison {
     struct arena *arena;
     int64_t now_ms, observation_max_ms, drain_start_ms;
     struct cache *nodes;
-    const struct json *drained_node; /* NULL in a configuration trial */
+    const struct json *drained_node; /* NULL: it was not drained */
     struct failure failure;
     int64_t rank; /* of that failure */
 };
@@ -79,7 +79,9 @@ static struct failure describe_failure(struct comparison *c, const struct node_w
 const char *trial_remedy(enum trial_reason reason)
 {
     if (reason == TRIAL_REASON_WORKLOAD_NOT_READY_ELSEWHERE)
-        return ". If that node already runs the new release, run `keelson upgrade rollback`" REMEDY;
+        return ". If that node already has the change, the pod is moved back, but can be scheduled "
+               "there again until you undo the change (for a release: `keelson upgrade "
+               "rollback`)" REMEDY;
     return reason == TRIAL_REASON_WORKLOAD_NOT_READY ? REMEDY : "";
 }
 
@@ -116,10 +118,9 @@ static void compare_workload(struct comparison *c, const struct json *entry,
         .ready = json_path_i64(entry, "ready", 0),
         .runs = (uint32_t)json_path_i64(entry, "runs", 0),
     };
-    const int64_t version = json_path_i64(entry, "version", 0);
     struct node_workload *w = node_workloads_get(&c->all, entry);
     if (!w || !node_workload_resolve(&c->all, w, before.cluster.ready) ||
-        (version && w->version && version != w->version))
+        !node_workload_is_unedited(w, entry))
         return;
     bool recovered = health_workload_has_recovered(&before, &w->state, true);
     if (!recovered && c->drained_node && !node_workload_can_return(&c->all, w, c->drained_node))
@@ -151,7 +152,7 @@ static struct failure find_failure(struct trial_controller *t, struct plan *p,
     const char *name = json_path_cstr(machine, "metadata.name");
     const struct object *stored = cache_get(t->nodes, "", name);
     const struct json *node = stored ? object_json(stored, plan_arena(p)) : NULL;
-    const bool drained = str_is(json_path_str(trial, "subject"), "release");
+    const bool drained = trial_follows_drain(machine, trial);
     const int64_t share_ms = trial_length_ms(machine, trial) / 4;
     struct comparison c = {
         .arena = plan_arena(p),
@@ -259,7 +260,8 @@ static int reconcile(void *ctx, const char *name, struct arena *a, struct plan *
     if (trial_awaits_workloads(machine, trial)) {
         rc = judge(t, p, machine, trial);
     } else {
-        const bool needed = trial && !has_ended(trial_phase(machine, trial));
+        const bool needed = trial && (!has_ended(trial_phase(machine, trial)) ||
+                                      trial_awaits_recall(machine, trial));
         mem_free(map_remove(&t->observations, str_of(name)));
         store(t, p, machine, needed ? trial : NULL, NULL);
     }

@@ -98,8 +98,9 @@ static bool relies_on(const struct budget *budget, const struct json *pod)
 static bool is_going_down(const struct upgrade_pass *pass, const char *name)
 {
     const struct upgrade_node *n = upgrade_node_find(pass, name);
+    const unsigned postponed = n && n->awaits_drain ? MAINTENANCE_CONFIGURATION : 0;
     return (n && (n->phase == UPGRADE_REBOOTING || n->phase == UPGRADE_TRIAL)) ||
-           maintenance_find(&pass->maintenance, name)->causes.down;
+           (maintenance_find(&pass->maintenance, name)->causes.down & ~postponed);
 }
 
 struct count {

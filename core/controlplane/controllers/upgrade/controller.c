@@ -1,5 +1,7 @@
 /* The Upgrade controller's caches, and which Upgrade has its turn. See upgrade_int.h. */
 #include "controlplane/controllers/upgrade/upgrade_int.h"
+#include "kube/machine_api/machine_configuration.h"
+#include "kube/machine_api/trial.h"
 
 #define FINALIZER "machine.keelson.dev/upgrade"
 #define INDEX     "upgrade"
@@ -105,6 +107,7 @@ static int reconcile_nodes(struct upgrade_pass *pass)
         rc = upgrade_format_raise(pass);
     }
     upgrade_timers_prune(pass);
+    const bool recalls = upgrade_recall(pass);
     upgrade_release_nodes(pass);
     if (pass->upgrade) {
         plan_barrier(pass->plan);
@@ -113,6 +116,8 @@ static int reconcile_nodes(struct upgrade_pass *pass)
         plan_barrier(pass->plan);
         upgrade_drive_nodes(pass);
     }
+    if (upgrade_drain_for_configuration(pass) || recalls)
+        plan_requeue(pass->plan, POLL_MS + (int64_t)pass->node_count);
     return rc;
 }
 
@@ -145,7 +150,9 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     struct upgrade_pass own = pass;
     if (current)
         select_upgrade(&own, current);
-    int rc = c->has_work || has_leftovers(c) || c->timers.count ? reconcile_nodes(&own) : 0;
+    int rc = c->has_work || has_leftovers(c) || c->timers.count || c->recall.since_ms
+                 ? reconcile_nodes(&own)
+                 : 0;
     upgrade_format_warn(c, own.format_warning);
     plan_barrier(p);
     for (size_t i = 0; i < all.items.count; i++)
@@ -180,7 +187,9 @@ static void index_cordon(const struct json *node, void (*emit)(void *, const cha
 
 static void index_request(const struct json *machine, void (*emit)(void *, const char *), void *arg)
 {
-    if (json_get(json_path(machine, "metadata.annotations"), UPGRADE_REQUEST))
+    if (json_get(json_path(machine, "metadata.annotations"), UPGRADE_REQUEST) ||
+        node_configuration_awaits_drain(machine) ||
+        trial_awaits_recall(machine, json_path(machine, "spec.trial")))
         emit(arg, MARKED);
 }
 

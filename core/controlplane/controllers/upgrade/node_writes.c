@@ -11,30 +11,32 @@
 enum { BATCH_MAX = 64 };
 
 /* value NULL removes the annotation. */
-static struct json *new_patch(struct arena *a, const char *revision, const char *annotation,
-                              const char *value)
+static struct json *new_patch(struct arena *a, const char *annotation, const char *value)
 {
     struct json *patch = json_new(a, JSON_OBJECT), *meta = json_object_at(a, patch, "metadata");
-    json_set_cstr(a, meta, "resourceVersion", revision);
     json_set(a, json_object_at(a, meta, "annotations"), annotation,
              value ? json_new_cstr(a, value) : json_new(a, JSON_NULL));
     return patch;
 }
 
-static void set_cordon(struct upgrade_pass *pass, const struct upgrade_node *n, bool cordon)
+void upgrade_set_cordon(struct upgrade_pass *pass, const struct upgrade_node *n,
+                        const char *purpose)
 {
     struct arena *a = pass->arena;
-    struct json *patch = new_patch(a, n->node_revision, UPGRADE_CORDON,
-                                   cordon ? json_path_cstr(pass->upgrade, "metadata.name") : NULL);
+    const bool cordon = purpose != NULL;
+    struct json *patch = new_patch(a, UPGRADE_CORDON, purpose);
+    json_set_path(a, patch, "metadata.resourceVersion", json_new_cstr(a, n->node_revision));
     json_set_path(a, patch, "spec.unschedulable", json_new_bool(a, cordon));
     plan_patch(pass->plan, upgrade_text(pass, "/api/v1/nodes/%s", n->name), MERGE_PATCH, patch,
                pass->controller->nodes, PLAN_TOLERATE_NOT_FOUND);
     upgrade_event_if_failed(pass, cordon ? "cordon" : "uncordon", n->name);
 }
 
-static void patch_machine(struct upgrade_pass *pass, const struct upgrade_node *n,
-                          const struct json *patch)
+void upgrade_patch_machine(struct upgrade_pass *pass, const struct upgrade_node *n,
+                           struct json *patch)
 {
+    json_set_path(pass->arena, patch, "metadata.resourceVersion",
+                  json_new_cstr(pass->arena, n->machine_revision));
     plan_patch(pass->plan, upgrade_text(pass, UPGRADE_API "nodemachines/%s", n->name), MERGE_PATCH,
                patch, pass->controller->machines, PLAN_TOLERATE_NOT_FOUND);
     upgrade_event_if_failed(pass, "update NodeMachine", n->name);
@@ -43,10 +45,10 @@ static void patch_machine(struct upgrade_pass *pass, const struct upgrade_node *
 static void withdraw_request(struct upgrade_pass *pass, const struct upgrade_node *n)
 {
     struct arena *a = pass->arena;
-    struct json *patch = new_patch(a, n->machine_revision, UPGRADE_REQUEST, NULL);
+    struct json *patch = new_patch(a, UPGRADE_REQUEST, NULL);
     if (cstr_eq(n->spec_request, n->own_request))
         json_set_path(a, patch, "spec.release", json_new(a, JSON_NULL));
-    patch_machine(pass, n, patch);
+    upgrade_patch_machine(pass, n, patch);
 }
 
 static void request_release(struct upgrade_pass *pass, const struct upgrade_node *n, bool activate)
@@ -55,7 +57,7 @@ static void request_release(struct upgrade_pass *pass, const struct upgrade_node
     const struct json *trial = json_get(pass->spec, "trialSeconds");
     const struct json *loss = json_get(pass->spec, "allowModuleLoss");
     struct arena *a = pass->arena;
-    struct json *patch = new_patch(a, n->machine_revision, UPGRADE_REQUEST, pass->uid);
+    struct json *patch = new_patch(a, UPGRADE_REQUEST, pass->uid);
     struct json *release = json_object_at(a, json_object_at(a, patch, "spec"), "release");
     json_set_cstr(a, release, "request", pass->uid);
     json_set_cstr(a, release, "version", pass->version);
@@ -65,7 +67,7 @@ static void request_release(struct upgrade_pass *pass, const struct upgrade_node
     json_set(a, release, "allowModuleLoss", loss ? json_clone(a, loss) : json_new(a, JSON_NULL));
     if (format->current)
         json_set_i64(a, release, "storedFormat", format->current(format->ctx));
-    patch_machine(pass, n, patch);
+    upgrade_patch_machine(pass, n, patch);
 }
 
 static void store_baseline(struct upgrade_pass *pass, const struct upgrade_node *n)
@@ -79,33 +81,40 @@ static void store_baseline(struct upgrade_pass *pass, const struct upgrade_node 
         .time = n->start_time,
     };
     struct json *patch = json_new(pass->arena, JSON_OBJECT);
-    json_set_cstr(pass->arena, json_object_at(pass->arena, patch, "metadata"), "resourceVersion",
-                  n->machine_revision);
     /* A configuration trial still needs its own. */
     const unsigned held = maintenance_find(&pass->maintenance, n->name)->causes.held;
     if (!(held & MAINTENANCE_CONFIGURATION) && cstr_eq(n->spec_request, pass->uid) &&
         trial_add_baseline(c->unit.ctl, pass->plan, &change, patch))
-        patch_machine(pass, n, patch);
+        upgrade_patch_machine(pass, n, patch);
 }
 
 /* The request stays until the status has recorded its outcome, and no longer: a node that was given
- * up must not reboot, undrained, whenever it comes back. */
+ * up must not reboot, undrained, whenever it comes back. The baseline goes with it. */
 static bool needs_request(const struct upgrade_pass *pass, const struct upgrade_node *n)
 {
     if (!cstr_eq(n->own_request, pass->uid))
-        return false;
-    return !pass->stopped || (n->activate && upgrade_phase_disruptive(n->recorded));
+        return n->awaits_recall && (!pass->upgrade || pass->stopped);
+    return !pass->stopped || n->awaits_recall ||
+           (n->activate && upgrade_phase_disruptive(n->recorded));
+}
+
+static bool needs_cordon(const struct upgrade_node *n)
+{
+    if (cstr_eq(n->cordon_purpose, UPGRADE_CORDON_RECALL))
+        return n->repels_pods;
+    /* Whoever has uncordoned a rebooting node has taken the cordon over. */
+    if (cstr_eq(n->cordon_purpose, UPGRADE_CORDON_CONFIGURATION))
+        return n->is_reconfiguring && (n->unschedulable || n->awaits_drain);
+    return upgrade_phase_disruptive(n->phase) && !n->awaits_workloads &&
+           (n->unschedulable || n->phase == UPGRADE_DRAINING);
 }
 
 void upgrade_release_nodes(struct upgrade_pass *pass)
 {
     int batch = 0;
     UPGRADE_EACH_NODE (n, pass) {
-        /* Whoever has uncordoned a rebooting node has taken the cordon over. */
-        bool taken_over = !n->unschedulable && n->phase != UPGRADE_DRAINING;
-        if (n->has_cordon &&
-            (!upgrade_phase_disruptive(n->phase) || taken_over || n->awaits_workloads))
-            set_cordon(pass, n, false);
+        if (n->has_cordon && !needs_cordon(n))
+            upgrade_set_cordon(pass, n, NULL);
         if (n->own_request[0] && !needs_request(pass, n) && batch++ < BATCH_MAX)
             withdraw_request(pass, n);
     }
@@ -121,7 +130,7 @@ void upgrade_drive_nodes(struct upgrade_pass *pass)
         if (draining && !n->has_baseline)
             store_baseline(pass, n);
         else if (draining && !n->unschedulable && upgrade_cordons(pass))
-            set_cordon(pass, n, true);
+            upgrade_set_cordon(pass, n, json_path_cstr(pass->upgrade, "metadata.name"));
         if (n->own_request[0] && !cstr_eq(n->own_request, pass->uid))
             continue; /* that of an earlier Upgrade is withdrawn first */
         if (n->may_activate)

@@ -3,6 +3,7 @@
 
 #include "controlplane/controllers/upgrade/upgrade_int.h"
 #include "kube/machine_api/foreign_node.h"
+#include "kube/machine_api/machine_configuration.h"
 #include "kube/machine_api/machine_power.h"
 #include "kube/machine_api/trial.h"
 #include "lib/base/limits.h"
@@ -23,6 +24,8 @@ static struct upgrade_node *add(struct upgrade_pass *pass, const char *name)
     struct upgrade_node *n = &pass->nodes[pass->node_count++];
     *n = (struct upgrade_node){.name = name,
                                .node_revision = "",
+                               .cordon_purpose = "",
+                               .kernel_arguments = "",
                                .machine_revision = "",
                                .version = "",
                                .own_request = "",
@@ -46,6 +49,7 @@ static void read_node(struct upgrade_pass *pass, struct upgrade_node *n, const s
 {
     const struct json *selector = json_get(pass->spec, "nodeSelector");
     const struct json *ready = ctl_condition(node, "Ready");
+    const struct json *cordon = json_get(json_path(node, "metadata.annotations"), UPGRADE_CORDON);
     struct str runtime = json_path_str(node, "status.nodeInfo.containerRuntimeVersion");
     int64_t ready_s = plan_now_s(pass->plan) - ctl_time(json_get(ready, "lastTransitionTime"));
     n->exists = true;
@@ -54,7 +58,8 @@ static void read_node(struct upgrade_pass *pass, struct upgrade_node *n, const s
     n->ready = str_is(json_path_str(ready, "status"), "True");
     n->newly_ready = n->ready && llabs(ready_s) < REGISTRATION_S;
     n->unschedulable = json_path_bool(node, "spec.unschedulable", false);
-    n->has_cordon = json_get(json_path(node, "metadata.annotations"), UPGRADE_CORDON) != NULL;
+    n->has_cordon = cordon != NULL;
+    n->cordon_purpose = cordon ? upgrade_text(pass, "%s", json_cstr(cordon)) : "";
     n->control_plane = cache_get(pass->controller->members, "", n->name) != NULL;
     n->node_revision = copy(pass, node, "metadata.resourceVersion");
     if (str_starts(runtime, STR(RUNTIME_PREFIX))) /* the only version of a node without an agent */
@@ -68,6 +73,9 @@ static void read_baseline(struct upgrade_pass *pass, struct upgrade_node *n,
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     const struct json *baseline = trial_of(&a, machine);
     pass->arena->failed |= a.failed;
+    n->awaits_recall = trial_awaits_recall(machine, baseline);
+    n->is_reconfiguring =
+        node_configuration_in_progress(machine) && !trial_awaits_workloads(machine, baseline);
     if (!baseline || !str_is(json_path_str(baseline, "request"), pass->uid))
         return;
     n->baseline_time = copy(pass, baseline, "time");
@@ -95,6 +103,11 @@ static void read_machine(struct upgrade_pass *pass, struct upgrade_node *n,
     n->release_phase = copy(pass, machine, "status.release.phase");
     n->release_message = copy(pass, machine, "status.release.message");
     n->release_reason = trial_reason_of(json_path(machine, "status.release"));
+    n->awaits_drain = node_configuration_awaits_drain(machine);
+    for (const struct json *e = json_first(json_path(machine, "status.configuration.effective")); e;
+         e = e->next)
+        if (str_is(json_path_str(e, "key"), "kernel.arguments"))
+            n->kernel_arguments = arena_strdup(pass->arena, json_path_cstr(e, "value")) ?: "";
     read_baseline(pass, n, machine);
 }
 

@@ -43,7 +43,7 @@ void upgrade_timers_prune(struct upgrade_pass *pass)
     while (map_iter_next(timers, &it, &name, &timer)) {
         const struct upgrade_node *n =
             upgrade_node_find(pass, upgrade_text(pass, STR_FMT, STR_ARG(name)));
-        if (!n || !upgrade_phase_disruptive(n->phase))
+        if (!n || (!upgrade_phase_disruptive(n->phase) && !n->awaits_drain))
             upgrade_timer_free(map_remove(timers, name));
     }
 }

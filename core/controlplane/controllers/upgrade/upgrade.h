@@ -5,7 +5,7 @@
 #include "lib/codec/json.h"
 
 #define UPGRADES_PATH "/apis/machine.keelson.dev/v1alpha1/upgrades"
-/* The annotation of a Node that an Upgrade has cordoned. */
+/* The annotation of a Node that the Upgrade controller has cordoned, for whatever purpose. */
 #define UPGRADE_CORDON "machine.keelson.dev/cordoned-by-upgrade"
 
 /* Whether this Upgrade has taken a node out of service, or is about to. */

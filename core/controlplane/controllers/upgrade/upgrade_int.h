@@ -9,7 +9,10 @@
  * Draining, Rebooting and Trial are *disruptive*: the node is out of service. Refused, TimedOut and
  * RolledBack fail the Upgrade.
  *
- * Invariants
+ * It owns all drains and cordons, so it also drains a node that reboots for a NodeConfiguration
+ * (configuration_drain.c), and moves drained pods back after a failed trial (recall.c).
+ *
+ * Invariants of an Upgrade
  *  1. A node is cordoned, drained or rebooted only after the Upgrade's status has recorded that
  *     phase. The status is written with its resourceVersion, so a former leader decides nothing.
  *     The same write takes the maintenance lock.
@@ -32,6 +35,9 @@
 #define UPGRADE_REQUEST   "machine.keelson.dev/upgrade-request"
 #define UPGRADE_COMPONENT "upgrade-controller"
 #define UPGRADE_KEY       "upgrades" /* the only key of the controller's queue */
+/* Values of UPGRADE_CORDON that are no Upgrade's name. */
+#define UPGRADE_CORDON_CONFIGURATION "NodeConfiguration"
+#define UPGRADE_CORDON_RECALL        "Recall"
 
 enum upgrade_phase {
     UPGRADE_UNSELECTED, /* has no entry in the status */
@@ -49,12 +55,19 @@ enum upgrade_phase {
     UPGRADE_PHASE_COUNT,
 };
 
+struct upgrade_recall {
+    int64_t since_ms;
+    bool cordons;
+    int64_t cordoned_ms, moving_ms; /* when that began; when a pod was last on its way */
+};
+
 struct upgrade_controller {
     struct ctl_unit unit;
     struct cache *upgrades, *nodes, *machines, *members, *backups, *pods, *budgets;
     struct ctl_maintenance maintenance;
-    struct map timers; /* node name -> struct upgrade_timer, for nodes in a disruptive phase */
-    bool has_work;     /* changes of nodes are of interest */
+    struct map timers; /* node name -> struct upgrade_timer, for nodes that are out of service */
+    struct upgrade_recall recall; /* of the first node that awaits one; zeros if there is none */
+    bool has_work;                /* changes of nodes are of interest */
 };
 
 struct upgrade_timer {
@@ -72,7 +85,7 @@ struct upgrade_node {
     /* From the Node. */
     bool foreign; /* kube/machine_api/foreign_node.h */
     bool exists, selected, ready, newly_ready, unschedulable, has_cordon, control_plane;
-    const char *node_revision;
+    const char *node_revision, *cordon_purpose;
     /* From the NodeMachine. */
     bool has_machine, appliance, activate, on_trial;
     bool going_down;         /* by a reboot, shutdown or reset request */
@@ -83,6 +96,10 @@ struct upgrade_node {
     const char
         *baseline_time; /* of the baseline for this Upgrade's trial (kube/machine_api/trial.h) */
     bool has_baseline, awaits_workloads;
+    bool awaits_drain, awaits_recall; /* node_configuration_awaits_drain, trial_awaits_recall */
+    bool is_reconfiguring;            /* and its trial does not await its workloads yet */
+    const char *kernel_arguments;
+    bool repels_pods; /* set by recall.c: it stays cordoned */
     /* From the Upgrade's status, and what becomes of it. */
     enum upgrade_phase recorded, phase;
     const char *message, *previous_version, *start_time;
@@ -120,7 +137,7 @@ bool upgrade_node_switching(const struct upgrade_node *n);
 void upgrade_node_observe(struct upgrade_pass *pass, struct upgrade_node *n);
 /* The timer of the node's recorded phase, started if necessary. NULL: out of memory. */
 struct upgrade_timer *upgrade_timer_of(struct upgrade_pass *pass, const struct upgrade_node *n);
-/* Frees the timers of nodes that are not in a disruptive phase. */
+/* Frees the timers of nodes that are neither in a disruptive phase nor await a drain. */
 void upgrade_timers_prune(struct upgrade_pass *pass);
 void upgrade_timer_free(void *timer);
 
@@ -150,7 +167,17 @@ bool upgrade_is_evicting(const struct upgrade_pass *pass, const char *node,
 bool upgrade_pod_belongs_to_node(const struct json *pod);
 void upgrade_eviction_free(void *eviction);
 
+/* ---- configuration_drain.c, recall.c: each returns whether it has work left ---- */
+bool upgrade_drain_for_configuration(const struct upgrade_pass *pass);
+bool upgrade_recall(struct upgrade_pass *pass);
+
 /* ---- node_writes.c ---- */
+/* purpose: the value of UPGRADE_CORDON; NULL uncordons the node. */
+void upgrade_set_cordon(struct upgrade_pass *pass, const struct upgrade_node *n,
+                        const char *purpose);
+/* Adds the resourceVersion to a merge patch of its NodeMachine, and plans that. */
+void upgrade_patch_machine(struct upgrade_pass *pass, const struct upgrade_node *n,
+                           struct json *patch);
 /* Takes back the cordons and release requests that no Upgrade needs any more. */
 void upgrade_release_nodes(struct upgrade_pass *pass);
 /* Stages, cordons and activates, as the recorded phases say. */

@@ -223,6 +223,9 @@ static void a_crash_loop_never_passes(void **state)
     assert_non_null(stored_trial());
     report("RolledBack", "", "");
     verdict_after(1);
+    assert_non_null(stored_trial()); /* for the Upgrade controller, which moves pods back */
+    report("Confirmed", "", "");
+    verdict_after(1);
     assert_null(stored_trial());
 }
 
