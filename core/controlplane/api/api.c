@@ -125,6 +125,7 @@ int api_new(const struct api_options *o, struct api **ret_api, struct err *err)
     api->pod_security = pod_security_configuration(json_get(o->settings, "pod_security"));
     list_init(&api->measuring);
     list_init(&api->requests);
+    list_init(&api->guarded);
     list_init(&api->snapshots);
     api_pools_init(api);
     pacer_init(&api->pacer, api->loop);
@@ -169,6 +170,8 @@ void api_free(struct api *api)
     token_usage_free(api);
     crd_cleanup_free(api);
     LIST_EACH_SAFE(r, next, &api->requests, link)
+    request_gone(r);
+    LIST_EACH_SAFE(r, next, &api->guarded, link)
     request_gone(r);
     usage_free(api);
     loop_timer_cancel(api->loop, &api->watch_timer);
@@ -708,7 +711,7 @@ int api_handle(struct api *api, const struct api_call *call, const struct api_re
         else
             dispatch(r, &call->peer);
     }
-    *ret_request = r->ended ? NULL : r;
+    *ret_request = r->ended && !r->guarded ? NULL : r;
     if (!r->ended && r->timeout_ms)
         loop_timer_set(api->loop, &r->deadline, r->timeout_ms);
     request_leave(r);

@@ -62,6 +62,7 @@ struct api_proxy_target {
     const struct front_aggregated *aggregated; /* link/front_link.h; or NULL */
     bool gathered;           /* this kubelet and the next ones answer lists, which become one */
     const struct api_proxy_target *next;
+    bool guarded; /* the request stays, until the caller cancels it or ops->abort closes the stream */
 };
 
 /* Among the headers of a watch's answer, for the transport, not for the client: what its events are for who gets
@@ -186,8 +187,8 @@ int api_bootstrap(struct api *api, void (*ready)(void *ctx), void *ctx) MUST_CHE
 void api_bootstrap_stop(struct api *api);
 
 /* Copies what it needs. Answers through ops, at once (from inside this call) or later, exactly one
- * of: head, body*, end; or proxy. *ret_request stays valid until end or proxy was called, an op
- * said that the caller is gone, or api_request_cancel; it is NULL when that happened inside this
+ * of: head, body*, end; or proxy. *ret_request stays valid until end, abort or an unguarded proxy was called,
+ * an op said that the caller is gone, or api_request_cancel; it is NULL when that happened inside this
  * call. Bodies of the kubelet's (proxy) never pass here. */
 int api_handle(struct api *api, const struct api_call *call, const struct api_reply_ops *ops,
                void *ctx, struct api_request **ret_request) MUST_CHECK;

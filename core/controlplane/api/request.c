@@ -92,6 +92,11 @@ static void free_verb_state(struct api_request *r)
 
 static void request_release(struct api_request *r)
 {
+    if (r->guarded) {
+        r->guarded = false;
+        list_remove(&r->link);
+        return;
+    }
     ASSERT(!r->ended);
     r->ended = true;
     detach(r);
@@ -107,7 +112,7 @@ void request_leave(struct api_request *r)
     ASSERT(r->entered > 0);
     if (r->entered == 1 && r->ended)
         free_verb_state(r);
-    if (--r->entered == 0 && r->ended && !r->in_store) {
+    if (--r->entered == 0 && r->ended && !r->in_store && !r->guarded) {
         request_free(r);
         return;
     }
@@ -127,7 +132,7 @@ void request_end(struct api_request *r)
 
 void request_abort(struct api_request *r)
 {
-    if (r->ended)
+    if (r->ended && !r->guarded)
         return;
     request_release(r);
     if (r->ops->abort)
@@ -138,14 +143,18 @@ void request_abort(struct api_request *r)
 
 void request_proxy(struct api_request *r, const struct api_proxy_target *to)
 {
+    struct api_proxy_target target = *to;
     r->ended = true;
-    r->ops->proxy(r->ctx, to);
+    r->guarded = target.guarded = r->console_login && !to->gathered;
+    r->ops->proxy(r->ctx, &target);
     detach(r);
+    if (r->guarded)
+        list_push_back(&r->api->guarded, &r->link);
 }
 
 void request_gone(struct api_request *r)
 {
-    if (r->ended)
+    if (r->ended && !r->guarded)
         return;
     request_enter(r);
     request_release(r);

@@ -98,12 +98,13 @@ struct oidc_wait;
 struct write;
 
 struct api_request {
-    struct list link; /* of api->requests */
+    struct list link; /* of api->requests, or of api->guarded */
     struct api *api;  /* NULL: the api is gone */
     const struct api_reply_ops *ops;
     void *ctx;
     unsigned entered;
     bool ended, in_store, head_sent, needs_leader;
+    bool guarded; /* it has ended, but is kept while its caller relays the stream */
     struct arena arena; /* for the request's life */
     struct arena work;  /* of one attempt */
     const char *method;
@@ -167,7 +168,8 @@ void request_leave(struct api_request *r); /* may free it */
 /* Ends the answer (unless the caller is gone). The request must be entered. */
 void request_end(struct api_request *r);
 void request_abort(struct api_request *r); /* after the head: the body ends before it is whole */
-void request_proxy(struct api_request *r, const struct api_proxy_target *to); /* ends it likewise */
+/* Ends it likewise. That of a web console session is guarded, so request_abort still closes it. */
+void request_proxy(struct api_request *r, const struct api_proxy_target *to);
 void request_gone(struct api_request *r); /* the caller went away */
 void request_warn(struct api_request *r, const char *fmt, ...) PRINTF_LIKE(2, 3);
 /* A step: waits until this replica has what was acknowledged anywhere, or until that has failed.

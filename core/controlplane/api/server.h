@@ -97,6 +97,7 @@ struct api {
     struct list measuring; /* requests for costs that wait for it */
     struct usage *usage;   /* NULL: history is off */
     struct list requests;
+    struct list guarded; /* requests that have ended as a guarded api_proxy_target */
     size_t request_bytes; /* in the arenas of those that wait, other than watches */
     struct client_pool pools[API_POOLS];
     struct pacer pacer;

@@ -67,6 +67,10 @@ static void on_proxy(void *ctx, const struct api_proxy_target *to)
     for (; to; to = to->next) {
         struct front_place at = {to->host,   to->port,   to->server_name,
                                  to->target, to->prefix, to->aggregated};
+        if (to->guarded) {
+            front_stream_proxy_guarded(c->stream, &at);
+            return;
+        }
         if (to->gathered)
             front_stream_gather(c->stream, &at, !to->next);
         else

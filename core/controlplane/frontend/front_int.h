@@ -78,6 +78,8 @@ struct front_call {
     struct buf early;     /* of a held body: what had been read before it was to wait */
     struct conn *kubelet; /* being opened */
     struct http_call *fetch;
+    bool guarded;                /* see FRONT_PROXY_GUARDED */
+    struct front_tunnel *tunnel; /* of a guarded one, after the upgrade; it then has no request */
     struct front_gather *gather;
     char *host, *target;
     char *prefix; /* of a proxy, or NULL: a kubelet's answer */

@@ -16,13 +16,22 @@ enum { PAGE_BYTES = 64 * 1024 * 1024 }; /* of a piece whose links have become lo
 
 struct front_tunnel {
     struct conn *a, *b; /* client, kubelet */
+    struct front_call *guarded; /* which owns it; or NULL */
 };
 
-static void tunnel_end(struct front_tunnel *t)
+static void tunnel_free(struct front_tunnel *t)
 {
     conn_free(t->a);
     conn_free(t->b);
     mem_free(t);
+}
+
+static void tunnel_end(struct front_tunnel *t)
+{
+    if (t->guarded)
+        front_call_free(t->guarded);
+    else
+        tunnel_free(t);
 }
 
 static void pass(struct conn *from, struct conn *to, struct front_tunnel *t, struct str bytes)
@@ -200,7 +209,13 @@ static void fetch_head(void *ctx, const struct http_head *head)
         t->a = http_request_upgrade(r, headers, n, &a_handlers, t);
         t->b = http_call_upgrade(fetch, &b_handlers, t);
         http_call_free(fetch);
-        front_call_free(c);
+        if (c->guarded) {
+            share_release(&c->backends);
+            c->tunnel = t;
+            t->guarded = c;
+        } else {
+            front_call_free(c);
+        }
         if (!t->a || !t->b) {
             tunnel_end(t);
             return;
@@ -493,8 +508,10 @@ void front_proxy_body(struct front_call *c, struct str bytes)
         return;      /* a request for an upgrade has no body worth passing on */
     if (!c->fetch) { /* was read together with the head */
         buf_append_str(&c->early, bytes);
-        if (c->early.failed)
+        if (c->early.failed) {
+            front_cancel(c);
             front_refuse(c, 503, "ServiceUnavailable", "out of memory");
+        }
         return;
     }
     if (http_call_write(c->fetch, bytes) == 0 && http_call_unsent(c->fetch) > CONN_HIGH)
@@ -519,4 +536,7 @@ void front_proxy_stop(struct front_call *c)
     c->fetch = NULL;
     conn_free(c->kubelet);
     c->kubelet = NULL;
+    if (c->tunnel)
+        tunnel_free(c->tunnel);
+    c->tunnel = NULL;
 }

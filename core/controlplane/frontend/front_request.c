@@ -27,6 +27,8 @@ static struct str id_key(const uint32_t *id)
 
 void front_call_free(struct front_call *c)
 {
+    if (c->guarded)
+        front_cancel(c);
     share_release(&c->backends);
     share_release(&c->queued);
     front_proxy_stop(c);
@@ -494,7 +496,9 @@ static void on_proxy(struct front_call *c, struct imsg_in *m)
     struct str h = {0}, name = {0}, t = {0}, under = {0};
     struct front_aggregated aggregated = {0};
     uint64_t port = 0;
-    map_remove(&c->front->streams, id_key(&c->id)); /* control has let it go */
+    c->guarded = m->type == FRONT_PROXY_GUARDED;
+    if (!c->guarded)
+        map_remove(&c->front->streams, id_key(&c->id)); /* control has let it go */
     bool named = imsg_get(m, FRONT_TAG_SERVER_NAME, &name);
     bool proxied = imsg_get(m, FRONT_TAG_PREFIX, &under);
     if (!imsg_get(m, FRONT_TAG_HOST, &h) || !imsg_get(m, FRONT_TAG_TARGET, &t) ||
@@ -524,7 +528,7 @@ void front_control_message(struct front *f, struct imsg_in *m)
         front_revocations_receive(f, m);
         return;
     }
-    if (!c || (!c->request && !c->socket))
+    if (!c || (!c->request && !c->socket && !c->tunnel))
         return;
     switch (m->type) {
     case FRONT_HOLDER:
@@ -539,6 +543,7 @@ void front_control_message(struct front *f, struct imsg_in *m)
         on_data(c, data);
         break;
     case FRONT_PROXY:
+    case FRONT_PROXY_GUARDED:
         on_proxy(c, m);
         break;
     case FRONT_GATHER:
@@ -591,12 +596,12 @@ static bool may_repeat(const struct front_call *c)
     return !c->complete || cstr_eq(c->method, "GET") || cstr_eq(c->method, "HEAD");
 }
 
-/* Requests that control was answering cannot be completed; those at a kubelet go on. */
+/* Requests that control was answering cannot be completed; those at a kubelet go on, unless guarded. */
 void front_control_gone(struct front *f)
 {
     struct front_call *c, *next;
     front_revocations_discard_parts(f);
     LIST_EACH_SAFE(c, next, &f->calls, link)
-    if (!c->fetch && !c->kubelet)
+    if (c->guarded || (!c->fetch && !c->kubelet))
         (may_repeat(c) ? front_put_off : front_refuse)(c, 503, "ServiceUnavailable", "the control plane has restarted");
 }

@@ -274,13 +274,18 @@ static void send_place(struct front_stream *s, uint16_t type, const struct front
     if (m.failed) /* front refuses one without fields */
         begin(s, &m, type);
     send_out(s, &m);
-    if (last)
+    if (last && type != FRONT_PROXY_GUARDED)
         stream_free(s);
 }
 
 void front_stream_proxy(struct front_stream *s, const struct front_place *at)
 {
     send_place(s, FRONT_PROXY, at, true);
+}
+
+void front_stream_proxy_guarded(struct front_stream *s, const struct front_place *at)
+{
+    send_place(s, FRONT_PROXY_GUARDED, at, true);
 }
 
 void front_stream_gather(struct front_stream *s, const struct front_place *at, bool last)

@@ -74,6 +74,8 @@ struct front_place { /* as struct api_proxy_target */
     const struct front_aggregated *aggregated;
 };
 void front_stream_proxy(struct front_stream *s, const struct front_place *at); /* s is gone after */
+/* The same, but s stays until `cancelled`, so that front_stream_abort can close what front relays. */
+void front_stream_proxy_guarded(struct front_stream *s, const struct front_place *at);
 /* One of the kubelets whose lists make the answer. s is gone after the last. */
 void front_stream_gather(struct front_stream *s, const struct front_place *at, bool last);
 

@@ -35,6 +35,9 @@ enum front_msg_type {
     /* front -> control, of no stream. TARGET: a pool that has run short; PROBLEM: the message. */
     FRONT_PRESSURE,
     FRONT_DATA_KEPT, /* control -> front. DATA of at most FRONT_AGAIN_BYTES, which front keeps for DATA_AGAIN */
+    /* control -> front. A PROXY whose stream stays: front sends CANCEL when it is over, and closes it at
+     * ABORT or when control is gone. */
+    FRONT_PROXY_GUARDED,
 };
 
 enum front_msg_tag {

@@ -2,10 +2,12 @@
 """`keelson ui` against three API servers. tests/unit/controlplane/api/auth/api_console_test.c covers expiry and limits."""
 
 import concurrent.futures
+import contextlib
 import http.client
 import json
 import os
 import re
+import socket
 import ssl
 import subprocess
 import sys
@@ -13,11 +15,13 @@ from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import hosts
+import incidents
 from control import expect
-from pods import kubectl, same, until
+from pods import kubectl, pod, same, until
 from waiting import DEADLINE
 
 SESSION, MAPS = "/console/session", "/api/v1/namespaces/default/configmaps"
+BACKEND = f"{hosts.NETWORK}.1"
 AUDIT = "api: {audit_policy: {rules: [{level: RequestResponse, users: [bob]}]}}\n"
 
 
@@ -28,8 +32,12 @@ def keelson(h: hosts.Hosts, *words: str, user: str = "", status: int = 0) -> str
     return done.stderr if status else done.stdout
 
 
+def connect(h: hosts.Hosts, node: str) -> http.client.HTTPSConnection:
+    return http.client.HTTPSConnection(h.host(node).api, context=ssl.create_default_context(cafile=h.dir + "/exported.crt"), timeout=DEADLINE)
+
+
 def request(h: hosts.Hosts, token: str, path: str, method: str = "GET", node: str = "node2", body: Any = None) -> http.client.HTTPResponse:
-    connection = http.client.HTTPSConnection(h.host(node).api, context=ssl.create_default_context(cafile=h.dir + "/exported.crt"), timeout=DEADLINE)
+    connection = connect(h, node)
     connection.request(method, path, body, {"Authorization": "Bearer " + token, "Content-Type": "application/json"} if token else {})
     return connection.getresponse()
 
@@ -79,17 +87,64 @@ def no_more(h: hosts.Hosts) -> None:
     expect("impersonated" in keelson(h, "ui", "--as", "bob", status=1), "another reason")
 
 
+class Streams:
+    """A session's watch on node2, and a followed response and an upgraded connection that its front relays, as it does for
+    logs and terminals. The test is their backend."""
+
+    def __init__(self, h: hosts.Hosts, token: str) -> None:
+        self.watch = request(h, token, MAPS + "?watch=1")
+        same(self.watch.status, 200)
+        self.relayed = [self.relay(h, token, {}, 200), self.relay(h, token, {"Connection": "Upgrade", "Upgrade": "SPDY/3.1"}, 101)]
+
+    @staticmethod
+    def relay(h: hosts.Hosts, token: str, headers: dict[str, str], status: int) -> tuple[http.client.HTTPResponse, socket.socket]:
+        with socket.create_server((BACKEND, 0)) as server:
+            server.settimeout(DEADLINE)
+            connection = connect(h, "node2")
+            connection.request("GET", f"/api/v1/namespaces/default/pods/backend:{server.getsockname()[1]}/proxy/",
+                               headers={"Authorization": "Bearer " + token, **headers})
+            backend = server.accept()[0]
+        backend.settimeout(DEADLINE)
+        backend.recv(4096)
+        backend.sendall("\r\n".join([f"HTTP/1.1 {status} OK", *map(": ".join, headers.items()), "", ""]).encode())
+        response = connection.getresponse()
+        same(response.status, status)
+        return response, backend
+
+    def check_open(self) -> None:
+        for response, backend in self.relayed:
+            backend.sendall(b"still open\n")
+            expect(any(line == b"still open\n" for line in response.fp), "the stream has ended")
+
+    def wait_closed(self) -> None:
+        for response, backend in self.relayed:
+            with contextlib.suppress(ConnectionResetError):
+                same(backend.recv(1), b"")
+                response.fp.read()
+        with contextlib.suppress(http.client.IncompleteRead):
+            self.watch.read()
+
+
 def ends(h: hosts.Hosts) -> None:
-    for logout in (True, False):
-        token = login(h, "bob")
-        watch = request(h, token, MAPS + "?watch=1")
-        same(watch.status, 200)
-        if logout:
-            same(request(h, token, SESSION, "DELETE", "node1").status, 200)
-        else:
-            keelson(h, "access", "revoke", "bob", "--yes")
-        same(request(h, token, MAPS).status, 401)
-        watch.read()
+    api = h.api()
+    api.create(pod("backend", nodeName=""))
+    api.call("PATCH", "/api/v1/namespaces/default/pods/backend/status", {"status": {"podIP": BACKEND}}, "merge-patch+json")
+    kubectl(h, "create", "serviceaccount", "robot")
+    kubectl(h, "create", "rolebinding", "editors", "--clusterrole=edit", "--user=bob", "--serviceaccount=default:robot")
+    robot = json.load(request(h, kubectl(h, "create", "token", "robot").strip(), "/console/code", "POST"))["code"]
+    tokens = [login(h, "bob"), login(h, "bob"), json.load(request(h, robot, SESSION, "POST"))["token"], login(h)]
+    streams = [Streams(h, token) for token in tokens]
+    for end in (lambda: same(request(h, tokens[0], SESSION, "DELETE", "node1").status, 200),
+                lambda: keelson(h, "access", "revoke", "bob", "--yes"),
+                lambda: api.delete("serviceaccount", "robot")):
+        end()
+        same(request(h, tokens.pop(0), MAPS).status, 401)
+        streams.pop(0).wait_closed()
+        for others in streams:
+            others.check_open()
+    incidents.kill(h.roles("node2")["control"])  # which would no longer close them
+    streams[0].wait_closed()
+    until(lambda: request(h, tokens[0], MAPS).status, (200).__eq__)
 
 
 def outage(h: hosts.Hosts) -> None:
@@ -109,5 +164,5 @@ sys.exit(hosts.run(hosts.Hosts(3, control=3, options=["--role", "control"], conf
     ("a code is no token, and works once among all servers", single_use),
     ("a session has the certificate's identity, and is audited without its secrets", identity),
     ("sessions, anonymous and impersonated users get no link", no_more),
-    ("logout and revocation end a session and its watches", ends),
+    ("logout and revocation end a session, its watches and its streams, also on another server", ends),
     ("a session survives a leader change and the loss of quorum", outage))))

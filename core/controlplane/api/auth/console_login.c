@@ -22,7 +22,7 @@
 
 #define SESSION_PREFIX "keelson-session."
 
-enum { SECRET_BYTES = 32, SWEEP_INTERVAL_MS = 60 * 1000 };
+enum { SECRET_BYTES = 32, SWEEP_INTERVAL_MS = 60 * 1000, VERIFY_INTERVAL_MS = 10 * 1000 };
 
 enum presented { PRESENTED_CREDENTIAL, PRESENTED_CODE, PRESENTED_SESSION };
 
@@ -32,6 +32,8 @@ struct console_login { /* in the request's arena */
     struct json *credential;
     struct signed_code code; /* if it is one. Its record then says that it was used */
     struct json *response;   /* to send once the store has the change */
+    int64_t verified_ms;     /* when the token in `credential` last was */
+    bool token_refused;
 };
 
 static int64_t now_s(struct api *api)
@@ -175,7 +177,8 @@ int console_login_authenticate(struct api_request *r, struct str token,
                                void (*resume)(struct api_request *r))
 {
     const bool is_code = str_starts(token, STR(CONSOLE_CODE_PREFIX));
-    struct console_login login = {.presented = is_code ? PRESENTED_CODE : PRESENTED_SESSION};
+    struct console_login login = {.presented = is_code ? PRESENTED_CODE : PRESENTED_SESSION,
+                                  .verified_ms = loop_now_ms(r->api->loop)};
     if (!r->api->web_console)
         return fail_disabled(r);
     if (is_code && !is_request(r, "POST", CONSOLE_SESSION_PATH)) {
@@ -369,22 +372,99 @@ bool console_login_handle(struct api_request *r)
     return false;
 }
 
-static struct api_request *find_ended_watch(struct api *api)
+/* ---- long-running requests ---- */
+
+/* Any other request ends by its deadline. */
+static bool is_stream_of_session(const struct api_request *r)
+{
+    return r->console_login && r->console_login->presented == PRESENTED_SESSION &&
+           (r->guarded || r->head_sent || !r->timeout_ms);
+}
+
+static struct api_request *find_stream(struct api *api,
+                                       bool (*matches)(struct api_request *r, const void *arg),
+                                       const void *arg)
 {
     struct api_request *r;
-    LIST_EACH (r, &api->requests, link) {
-        if (r->watching && r->head_sent && has_ended(r))
+    LIST_EACH (r, &api->requests, link)
+        if (is_stream_of_session(r) && matches(r, arg))
             return r;
-    }
+    LIST_EACH (r, &api->guarded, link)
+        if (is_stream_of_session(r) && matches(r, arg))
+            return r;
     return NULL;
+}
+
+/* Visits all streams, since it matches none. */
+static bool share_token_state(struct api_request *r, const void *arg)
+{
+    const struct console_login *checked = arg;
+    if (str_eq(r->console_login->key, checked->key)) {
+        r->console_login->verified_ms = checked->verified_ms;
+        r->console_login->token_refused |= checked->token_refused;
+    }
+    return false;
+}
+
+/* `check` is a request of the server's own, because a token may have to wait for its issuer. */
+static void verify_token(struct api_request *check)
+{
+    struct console_login *login = check->state;
+    const int rc = restore_user(check, login->credential, verify_token);
+    if (rc == REQUEST_WAITS)
+        return;
+    login->verified_ms = loop_now_ms(check->api->loop);
+    login->token_refused = rc == -E_UNAUTHORIZED;
+    if (login->token_refused)
+        find_stream(check->api, share_token_state, login);
+    request_end(check);
+}
+
+static bool has_token_to_verify(struct api_request *r, const void *unused)
+{
+    (void)unused;
+    return !r->certificate.user &&
+           loop_now_ms(r->api->loop) - r->console_login->verified_ms >= VERIFY_INTERVAL_MS;
+}
+
+/* Once for all streams of r's session. Without memory, the next interval tries again. */
+static void begin_to_verify_token(struct api_request *r)
+{
+    r->console_login->verified_ms = loop_now_ms(r->api->loop);
+    find_stream(r->api, share_token_state, r->console_login);
+    struct api_request *check = request_new_internal(r->api);
+    if (!check)
+        return;
+    struct console_login *login = check->state = arena_alloc(&check->arena, sizeof *login);
+    if (login)
+        *login = (struct console_login){
+            .key = arena_str(&check->arena, r->console_login->key),
+            .credential = json_clone(&check->arena, r->console_login->credential)};
+    check->holder = r->holder;
+    if (check->arena.failed)
+        request_end(check);
+    else
+        verify_token(check);
+    request_leave(check);
+}
+
+static bool must_close(struct api_request *r, const void *unused)
+{
+    (void)unused;
+    return r->console_login->token_refused || has_ended(r);
 }
 
 void console_login_tick(struct api *api)
 {
+    for (struct api_request *r; (r = find_stream(api, has_token_to_verify, NULL));)
+        begin_to_verify_token(r);
     /* From the start each time: ending one request can end others. */
-    for (struct api_request *r; (r = find_ended_watch(api));) {
+    for (struct api_request *r; (r = find_stream(api, must_close, NULL));) {
         request_enter(r);
-        request_end(r);
+        if (r->watching && r->head_sent)
+            request_end(r);
+        else
+            request_abort(r);
         request_leave(r);
     }
     if (loop_now_ms(api->loop) - api->console_swept_ms >= SWEEP_INTERVAL_MS &&

@@ -33,7 +33,7 @@ int console_login_keep_token(struct api_request *r, struct str token);
 int console_login_check(struct api_request *r);
 /* false: another path. */
 bool console_login_handle(struct api_request *r);
-/* Closes the watches of sessions that have ended, and deletes expired records. */
+/* Closes the watches and streams of sessions that have ended, and deletes expired records. */
 void console_login_tick(struct api *api);
 
 #endif

@@ -99,6 +99,55 @@ static void a_session_ends_with_its_service_account(void **state)
     expect(call(f, unused, "POST", CONSOLE_SESSION_PATH), 401);
 }
 
+struct relay {
+    bool guarded;
+    int aborts;
+};
+
+static void relay_begin(void *ctx, const struct api_proxy_target *to)
+{
+    ((struct relay *)ctx)->guarded = to->guarded;
+}
+
+static void relay_abort(void *ctx)
+{
+    ((struct relay *)ctx)->aborts++;
+}
+
+static struct api_request *open_relay(struct fixture *f, struct api_peer peer, struct relay *relay)
+{
+    static const struct api_reply_ops ops = {.proxy = relay_begin, .abort = relay_abort};
+    const struct api_call call = {
+        .method = "GET", .target = STR("/api/v1/nodes/n/proxy/logs/"), .peer = peer};
+    struct api_request *request;
+    assert_int_equal(api_handle(f->api, &call, &ops, relay, &request), 0);
+    assert_int_equal(request != NULL, relay->guarded);
+    return request;
+}
+
+static void a_relayed_stream_closes_when_its_session_expires(void **state)
+{
+    struct fixture *f = *state;
+    struct relay plain = {0}, cancelled = {0}, expired = {0};
+    struct api_peer admin = certificate("admin");
+    admin.cert_groups = (const char *const[]){"system:masters", NULL};
+    expect(ask(f, "POST", "/api/v1/nodes",
+               "{\"metadata\":{\"name\":\"n\"},\"status\":{\"addresses\":[{\"type\":\"InternalIP\","
+               "\"address\":\"192.0.2.1\"}]}}"),
+           201);
+    const struct api_peer session = login(f, admin);
+    assert_null(open_relay(f, admin, &plain));
+    api_request_cancel(open_relay(f, session, &cancelled));
+    assert_non_null(open_relay(f, session, &expired));
+    fixture_freeze(NOW_S + 8 * HOUR_S - 1);
+    fixture_pass(f, 2000);
+    assert_int_equal(expired.aborts, 0);
+    fixture_freeze(NOW_S + 8 * HOUR_S);
+    fixture_pass(f, 2000);
+    assert_int_equal(expired.aborts, 1);
+    assert_int_equal(plain.aborts + cancelled.aborts, 0);
+}
+
 static void a_session_survives_a_new_ca_but_not_a_revoked_one(void **state)
 {
     struct fixture *f = *state;
@@ -185,6 +234,7 @@ int main(void)
         T(codes_and_sessions_expire_and_are_deleted),
         T(a_session_does_not_outlive_its_credential),
         T(a_session_ends_with_its_service_account),
+        T(a_relayed_stream_closes_when_its_session_expires),
         T(a_session_survives_a_new_ca_but_not_a_revoked_one),
         T(records_are_bounded_and_the_largest_holder_gives_way),
         T(a_signed_code_needs_the_cas_key_and_works_once),
