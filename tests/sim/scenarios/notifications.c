@@ -224,6 +224,32 @@ static void quorum_loss(void)
     EXPECT(equals_number(count_of(CHAT, "Resolved: No quorum"), 1));
 }
 
+/* While quorum is lost, as it returns, and after the end was sent. */
+static void quorum_reporter_restarts(void)
+{
+    add_receiver(CHAT);
+    task_sleep(10 * SECOND);
+    struct machine *survivor = current_leader();
+    EACH_MEMBER (m)
+        if (m != survivor)
+            machine_power_off(m);
+    WITHIN(70, has_received(CHAT, "has lost quorum"));
+    task_sleep(5 * SECOND);
+    machine_power_off(survivor);
+    machine_power_on(survivor);
+    task_sleep(3 * MINUTE_S * SECOND);
+    EXPECT(lacks(buf_cstr(&CHAT->all), "Resolved: No quorum"));
+    machine_power_off(survivor);
+    EACH_MEMBER (m)
+        machine_power_on(m);
+    WITHIN(220, has_received(CHAT, "Resolved: No quorum"));
+    task_sleep(MINUTE_S * SECOND);
+    machine_restart_service(survivor);
+    task_sleep(4 * MINUTE_S * SECOND);
+    EXPECT(equals_number(count_of(CHAT, "has lost quorum"), 1));
+    EXPECT(equals_number(count_of(CHAT, "Resolved: No quorum"), 1));
+}
+
 static void alertmanager_is_reminded(void)
 {
     add_receiver(ALERTMANAGER);
@@ -248,6 +274,7 @@ const struct scenario notify_scenarios[] = {
     {"notify/many-problems", ONE_NODE, many_problems},
     {"notify/retries", ONE_NODE, retries},
     {"notify/quorum-loss", FOUR_NODES, quorum_loss},
+    {"notify/quorum-reporter-restarts", FOUR_NODES, quorum_reporter_restarts},
     {"notify/alertmanager", ONE_NODE, alertmanager_is_reminded},
     {0},
 };

@@ -516,7 +516,7 @@ static void start_api(struct control *c)
         err_set(&err, -rc, "restore in place: %s", err_text(rc));
     if (rc == 0 && (rc = problem_reports_start(c->api, own_address_for_members(c->env, api_address))) < 0)
         err_set(&err, -rc, "problem reports: %s", err_text(rc));
-    if (rc == 0 && (rc = notifiers_new(c->api, &c->notifiers)) < 0)
+    if (rc == 0 && (rc = notifiers_new(c->api, c->dir_fd, &c->notifiers)) < 0)
         err_set(&err, -rc, "notifiers: %s", err_text(rc));
     if (rc == 0)
         rc = process_watch_new(c->env, c->api, c->store, c->mirror, &c->processes, &err);

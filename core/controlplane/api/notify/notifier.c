@@ -2,10 +2,12 @@
 #include "controlplane/api/notify/notifier.h"
 
 #include "controlplane/api/about/health_report.h"
+#include "controlplane/api/notify/quorum_record.h"
 #include "controlplane/api/notify/receiver.h"
 #include "controlplane/api/object.h"
 #include "controlplane/api/problems.h"
 #include "controlplane/api/server.h"
+#include "controlplane/store/replica_status.h"
 #include "lib/base/backoff.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/json_format.h"
@@ -28,6 +30,7 @@ struct notifier {
     int64_t generation, secret_revision;
     enum message_format format;
     struct alerts alerts;
+    bool has_quorum_record;
     bool leading;
     uint64_t term; /* in which it has loaded the status */
 
@@ -189,6 +192,17 @@ static void end_test(struct notifier *n, bool succeeded, const char *message)
     }
 }
 
+/* After the delivery, so that a slow disk does not delay the alarm. */
+static void record_quorum(struct notifier *n)
+{
+    const bool reported = notifier_reports_quorum(n);
+    if (reported == n->has_quorum_record || replica_disk_stuck(n->api->store))
+        return;
+    if (!reported)
+        quorum_record_remove(n->context->dir_fd, n->uid);
+    n->has_quorum_record = reported && quorum_record_save(n->context->dir_fd, n->uid, &n->alerts);
+}
+
 /* Only the status counts: a body that breaks off must not make it repeat the message. */
 static void ended(void *ctx, const struct url_result *result)
 {
@@ -203,6 +217,7 @@ static void ended(void *ctx, const struct url_result *result)
         end_test(n, accepted, message);
     } else if (accepted) {
         alerts_delivered(&n->alerts, now_ms(n));
+        record_quorum(n);
         clear_failure(n);
         n->delivered_s = unix_s(n);
         n->repeat_ms = now_ms(n) + REPEAT_MS;
@@ -344,6 +359,7 @@ struct notifier *notifier_new(const struct notifier_context *context, const stru
     str_shorten(n->uid, sizeof n->uid, json_path_str(object, "metadata.uid"));
     STR_MUST_FORMAT(n->problem_key, sizeof n->problem_key, "notifier/%s", n->name);
     alerts_init(&n->alerts);
+    n->has_quorum_record = quorum_record_load(context->dir_fd, n->uid, &n->alerts, now_ms(n));
     return n;
 }
 

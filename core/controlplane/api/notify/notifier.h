@@ -20,6 +20,7 @@ struct notifier_context { /* outlives the notifiers */
     struct api *api;
     struct client *client; /* whose writes require leadership */
     struct event_recorder *events;
+    int dir_fd; /* for quorum_record.h */
 };
 
 /* NULL: out of memory. */

@@ -6,6 +6,7 @@
 #include "controlplane/api/local.h"
 #include "controlplane/api/machine/quorum.h"
 #include "controlplane/api/notify/notifier.h"
+#include "controlplane/api/notify/quorum_record.h"
 #include "controlplane/api/problems.h"
 #include "controlplane/api/server.h"
 #include "kube/health/report.h"
@@ -164,11 +165,23 @@ static bool have_same_spec(const struct store_value *x, const struct store_value
            json_equal(json_get(old, "spec"), json_get(new, "spec"));
 }
 
+/* Also one that was deleted while this member was down. */
+static void forget(struct notifiers *all, const struct store_event *e)
+{
+    CLEANUP_ARENA struct arena a;
+    struct json *object;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    notifier_free(map_remove(&all->by_key, store_event_key(e)));
+    if (e->previous &&
+        json_parse(&a, store_value_bytes(e->previous), &json_options_trusted, &object, NULL) == 0)
+        quorum_record_remove(all->context.dir_fd, json_path_cstr(object, "metadata.uid"));
+}
+
 static void object_changed(void *ctx, const struct store_event *e)
 {
     struct notifiers *all = ctx;
     if (!e->value) {
-        notifier_free(map_remove(&all->by_key, store_event_key(e)));
+        forget(all, e);
     } else if (!e->previous || !have_same_spec(e->previous, e->value)) {
         all->changed = true;
         if (!all->call)
@@ -195,13 +208,13 @@ static int start(struct notifiers *all)
                            &all->watch);
 }
 
-int notifiers_new(struct api *api, struct notifiers **ret_notifiers)
+int notifiers_new(struct api *api, int dir_fd, struct notifiers **ret_notifiers)
 {
     struct notifiers *all = mem_zalloc(sizeof *all);
     if (!all)
         return -E_NOMEM;
     all->api = api;
-    all->context = (struct notifier_context){.api = api, .client = &all->client};
+    all->context = (struct notifier_context){.api = api, .client = &all->client, .dir_fd = dir_fd};
     loop_timer_init(&all->timer, check, all);
     const int rc = start(all);
     if (rc < 0)
