@@ -92,6 +92,15 @@ static int count_directories(struct survey *s)
     return rc;
 }
 
+static void count_if_missing(struct survey *s, const char *name)
+{
+    const uint64_t hash = str_hash_stable(str_of(name));
+    if (!deleted_volume_is_gone(s->volumes_fd, name))
+        return;
+    if (!s->space.missing_count++ || hash < s->space.missing_hash) /* the same in any order */
+        s->space.missing_hash = hash;
+}
+
 static int count_grants(struct survey *s)
 {
     char name[NAME_BYTES] = "";
@@ -101,7 +110,11 @@ static int count_grants(struct survey *s)
     for (size_t at = 0; rc == 0 && field_next(s->request->grants, &at, &tag, &value) > 0;) {
         if (tag == DISK_GRANT_NAME)
             rc = str_copy(name, sizeof name, value) ? 0 : -E_BAD_REQUEST;
-        else if (record_name_ok(name, sizeof name))
+        else if (!record_name_ok(name, sizeof name))
+            continue;
+        else if (tag == DISK_GRANT_HAS_DATA)
+            count_if_missing(s, name);
+        else
             rc = count_volume(s, name, at_least((int64_t)field_u64(value), 0));
     }
     return rc;

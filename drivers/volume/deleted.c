@@ -95,6 +95,14 @@ int deleted_volume_restore(int dir_fd, const char *name, struct err *err)
     return 0;
 }
 
+/* The first check is repeated, because a restore may rename it between the two. */
+bool deleted_volume_is_gone(int dir_fd, const char *name)
+{
+    struct names n;
+    return is_absent(dir_fd, name) && names_init(&n, name) && is_absent(dir_fd, n.deleted) &&
+           is_absent(dir_fd, name);
+}
+
 void deleted_volume_abandon_staging(int dir_fd, const char *name)
 {
     struct names n, staged;

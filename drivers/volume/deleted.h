@@ -22,6 +22,8 @@ int deleted_volume_perform(const struct deleted_volume_call *call, struct buf *f
                            struct err *err) MUST_CHECK;
 /* DELETED_VOLUME_RESTORE. */
 int deleted_volume_restore(int dir_fd, const char *name, struct err *err) MUST_CHECK;
+/* Neither the volume exists, nor a deleted one that could be restored. */
+bool deleted_volume_is_gone(int dir_fd, const char *name);
 /* Hands what an interrupted restore or import has staged for the volume to the next listing, which
  * removes it. One rename. */
 void deleted_volume_abandon_staging(int dir_fd, const char *name);

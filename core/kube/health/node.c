@@ -183,24 +183,15 @@ static struct health_finding about(const struct json *node, bool problem, const 
     return (struct health_finding){{"v1", "Node", node}, problem, reason, since};
 }
 
-static void check_paths(struct health_report *r, const struct json *node)
+/* A problem while the condition has that status, and its message says all. */
+static void check_condition(struct health_report *r, const struct json *node, const char *type,
+                            const char *status, const char *reason)
 {
-    const struct json *c = condition_find(node, HEALTH_PATHS_CONDITION);
-    if (condition_is_false(node, HEALTH_PATHS_CONDITION) &&
-        health_node_renews(node, HEALTH_PATHS_CONDITION))
-        health_report_add(
-            r, about(node, true, "Pod network fails", json_path_cstr(c, "lastTransitionTime")),
-            "%s: %s", json_path_cstr(node, "metadata.name"), json_path_cstr(c, "message"));
-}
-
-static void check_operations(struct health_report *r, const struct json *node)
-{
-    const struct json *c = condition_find(node, HEALTH_OPERATIONS_FAIL);
-    if (condition_is_true(node, HEALTH_OPERATIONS_FAIL) &&
-        health_node_renews(node, HEALTH_OPERATIONS_FAIL))
-        health_report_add(
-            r, about(node, true, "Reconcile failing", json_path_cstr(c, "lastTransitionTime")),
-            "%s: %s", json_path_cstr(node, "metadata.name"), json_path_cstr(c, "message"));
+    const struct json *c = condition_find(node, type);
+    if (str_is(json_path_str(c, "status"), status) && health_node_renews(node, type))
+        health_report_add(r, about(node, true, reason, json_path_cstr(c, "lastTransitionTime")),
+                          "%s: %s", json_path_cstr(node, "metadata.name"),
+                          json_path_cstr(c, "message"));
 }
 
 static void check_software(struct health_report *r, const struct json *node,
@@ -330,10 +321,11 @@ static void check_current(struct health_report *r, const struct json *node,
                               failure.text);
     check_software(r, node, machine);
     health_kernel_check(r, node, machine);
-    check_paths(r, node);
+    check_condition(r, node, HEALTH_PATHS_CONDITION, "False", "Pod network fails");
     check_hardware(r, node, machine);
     health_volume_encryption_check(r, node);
-    check_operations(r, node);
+    check_condition(r, node, HEALTH_VOLUME_MISSING, "True", "Volume data missing");
+    check_condition(r, node, HEALTH_OPERATIONS_FAIL, "True", "Reconcile failing");
     check_host(r, node);
     health_ports_check_node(r, node);
     check_shared_resources(r, node, machine);

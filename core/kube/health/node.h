@@ -16,9 +16,9 @@
 #define HEALTH_PODS_DO_NOT_FIT  "AllocatableExceeded"
 #define HEALTH_PODS_FORBIDDEN   "RunningPodsForbidden"
 #define HEALTH_HOST_PATHS_FULL  "HostPathsFull"
-#define HEALTH_OPERATIONS_FAIL                                        \
-    "OperationsFailing" /* a tenant can cause it, so trials ignore it \
-                         */
+/* Trials ignore these: a tenant can cause the first, and no rollback cures the second. */
+#define HEALTH_OPERATIONS_FAIL "OperationsFailing"
+#define HEALTH_VOLUME_MISSING  "VolumeDataMissing"
 
 /* With this reason, HEALTH_CONTAINERS_FAIL lists the features that the host lacks: if it is True,
  * those that stop pods, and otherwise notes. Release 0.3.0 overwrites this condition after a

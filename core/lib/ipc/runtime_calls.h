@@ -174,7 +174,7 @@
       MEMBER(min_host_bytes), MEMBER_CHECK(check_disk_request))                                    \
     X(disk_space, MEMBER(available_bytes), MEMBER(granted_bytes), MEMBER(filled_bytes),            \
       MEMBER(volumes), MEMBER(host), MEMBER(host_room_bytes), MEMBER(deleted_count),               \
-      MEMBER(purging_count), MEMBER(slow))                                                         \
+      MEMBER(purging_count), MEMBER(missing_count), MEMBER(missing_hash), MEMBER(slow))            \
                                                                                                    \
     /* The network */                                                                              \
     X(runtime_network, MEMBER_STRUCT(net_prefix, pods), MEMBER_STRUCT(net_prefix, cluster),        \

@@ -11,7 +11,7 @@
 #include "lib/port/runtime.h"
 
 enum disk_unit { DISK_BYTES, DISK_INODES, DISK_UNITS };
-enum { DISK_GRANT_NAME = 1, DISK_GRANT_BYTES };
+enum { DISK_GRANT_NAME = 1, DISK_GRANT_BYTES, DISK_GRANT_HAS_DATA /* if so, after the size */ };
 
 struct disk_space_request {
     const char *directory; /* of the volumes: DATA/volumes, or a data disk's (data_disk.h) */
@@ -29,7 +29,9 @@ struct disk_space {
     int64_t host_room_bytes;     /* until the quota; an inode counts with its share of the disk */
     int64_t deleted_count;       /* of deleted_volume.h; nothing above includes them */
     int64_t purging_count;
-    int64_t slow; /* 1: it took a process, and may have walked directories */
+    int64_t missing_count; /* of the grants that should have data, and have no directory */
+    uint64_t missing_hash; /* str_hash_stable of the name of one of them */
+    int64_t slow;          /* 1: it took a process, and may have walked directories */
 };
 
 #endif

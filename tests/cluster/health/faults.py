@@ -121,6 +121,18 @@ def failing_restore(h: Observed) -> None:
     h.wait_healthy()
 
 
+def missing_volume(h: Observed) -> None:
+    """No pod or backup looks at the volume. The problem ends with the data's return, and with the claim."""
+    use_claim(h)
+    h.api().delete("pod", "user")
+    path = h.api().list("persistentvolumes")[0]["spec"]["local"]["path"]
+    for remedy in lambda: h.on(OUTSIDE, f"mv {path}.away {path}"), lambda: h.api().delete("pvc", "data"):
+        h.on(OUTSIDE, f"mv {path} {path}.away")
+        h.wait_finding("Problem: node1: the data of the claim default/data is missing: restore")
+        remedy()
+        h.wait_healthy()
+
+
 # ---- paths ----
 
 def firewall(hook: str, rule: str, family: str = "inet") -> str:
@@ -325,6 +337,7 @@ FAULTS = [
     Case("a binding that keeps failing is named", refused_binding, nodes=1),
     Case("a volume's removal that keeps failing is named", refused_removal, nodes=1),
     Case("a volume's restore that keeps failing is named", failing_restore, nodes=1),
+    Case("a volume whose data is missing is named", missing_volume, nodes=1),
 
     blocked("a default of DROP in INPUT", "node2", UFW, "dns", "cluster DNS.*firewall.*INPUT", in_sample=True),
     blocked("a default of DROP in FORWARD", "node2", "iptables -P FORWARD DROP", "peers", "FORWARD"),

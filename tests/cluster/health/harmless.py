@@ -10,7 +10,7 @@ from typing import Any, Callable
 import hosts
 import pods
 from control import expect
-from faults import DUAL_STACK, INGRESS, UDP, VXLAN, firewall, roll_back, switch
+from faults import DUAL_STACK, INGRESS, UDP, VXLAN, firewall, roll_back, switch, use_claim
 from hosts import OUTSIDE
 from observed import PATIENCE, POLL_SECONDS, Case, Observed
 from waiting import until
@@ -58,6 +58,21 @@ def exceed_quota(h: Observed) -> None:
                pods.thing("Job", "once", "batch/v1", spec={"template": {"spec": {**template["spec"], "restartPolicy": "Never"}}}))
     for name in "agent", "db", "once":
         pods.wait_event(h, name, "exceeded quota")
+
+
+def volumes_without_directories(h: Observed) -> None:
+    """One that no pod has used yet, and a released one that the owner has cleaned up."""
+    use_claim(h)
+    volume = h.api().list("persistentvolumes")[0]
+    h.api().patch("persistentvolume", volume["metadata"]["name"], {"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
+    h.api().delete("pod", "user")
+    h.api().delete("pvc", "data")
+    until(lambda: h.api().list("persistentvolumes")[0]["status"]["phase"], "Released".__eq__)
+    h.on(OUTSIDE, f"rmdir {volume['spec']['local']['path']}")
+    pods.apply(h, pods.thing("PersistentVolumeClaim", "", metadata={
+        "name": "unused", "annotations": {"volume.kubernetes.io/selected-node": "node1"}},
+        spec={"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "8Mi"}}}))
+    until(lambda: h.api().get("pvc", "unused")["status"]["phase"], "Bound".__eq__)
 
 
 def install_plugins(h: Observed) -> None:
@@ -194,6 +209,7 @@ HARMLESS = [
     state("a CNI plugin", config="network: {cni: true}\n", prepare=install_plugins, measured=False),
     state("a NetworkPolicy that denies everything", deny_all, config=DUAL_STACK, in_sample=True),
     state("a quota that refuses pods and claims", exceed_quota, nodes=1),
+    state("an unused or released volume without a directory", volumes_without_directories, nodes=1),
     state("the UDP tunnel", config=UDP),
     state("a change of the tunnel", change_tunnel, config=VXLAN),
     Case("a new tunnel port passes its trials", change_tunnel_port, UDP),

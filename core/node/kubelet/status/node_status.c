@@ -211,6 +211,10 @@ struct json *node_status(struct node *n, struct arena *a, const struct json *cur
     if (full || condition_find(current, HEALTH_HOST_PATHS_FULL))
         put_condition(n, a, status, current, HEALTH_HOST_PATHS_FULL, full, full ? "QuotaReached" : "QuotaNotReached",
                       full ? full : "hostPaths have room");
+    const char *missing = volume_space_missing_data(n->volume_space, a);
+    if (missing || condition_find(current, HEALTH_VOLUME_MISSING))
+        put_condition(n, a, status, current, HEALTH_VOLUME_MISSING, missing, missing ? "DirectoryMissing" : "DirectoriesExist",
+                      missing ? missing : "no local volume is known to be missing");
     const char *failures = node_failures_message(n, a);
     if (failures || condition_find(current, HEALTH_OPERATIONS_FAIL))
         put_condition(n, a, status, current, HEALTH_OPERATIONS_FAIL, failures, failures ? "RepeatedFailure" : "NoKnownFailure",

@@ -7,6 +7,7 @@
 #include "kube/volume/data_disks.h"
 #include "kube/volume/storage.h"
 #include "kube/volume/volume_capacity.h"
+#include "kube/volume/volume_copy.h"
 #include "lib/base/field.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
@@ -39,6 +40,7 @@ struct disk {
     int64_t deleted_bytes;
     int64_t began_ms, due_ms;
     struct disk_space space;
+    char missing_claim[MESSAGE_BYTES]; /* NAMESPACE/NAME of space.missing_hash; or empty */
 };
 
 struct volume_space {
@@ -242,6 +244,39 @@ static void check_host_paths(struct volume_space *s)
     registration_refresh(s->node->registration);
 }
 
+/* A clone is marked as made before it is copied. */
+static bool should_have_data(const struct json *volume)
+{
+    return storage_annotation(volume, STORAGE_LOCAL_MADE).n &&
+           !storage_annotation(volume, STORAGE_CLONE_OF).n &&
+           str_is(json_path_str(volume, "status.phase"), "Bound");
+}
+
+static bool find_missing_claim(void *ctx, struct object *o)
+{
+    struct disk *d = ctx;
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const struct json *volume = object_read(o, &a);
+    const char *name = strrchr(disks_volume_path(d->owner->node, &a, volume), '/');
+    if (!name || str_hash_stable(str_of(name + 1)) != d->space.missing_hash)
+        return true;
+    str_shorten_format(d->missing_claim, sizeof d->missing_claim, "%s/%s",
+                       json_path_cstr(volume, "spec.claimRef.namespace"),
+                       json_path_cstr(volume, "spec.claimRef.name"));
+    return false;
+}
+
+static void check_missing_data(struct disk *d)
+{
+    const bool was_missing = d->missing_claim[0];
+    d->missing_claim[0] = 0;
+    if (d->space.missing_count)
+        cache_each(d->owner->volumes, find_missing_claim, d);
+    if (was_missing != (d->missing_claim[0] != 0))
+        registration_refresh(d->owner->node->registration);
+}
+
 /* False: they were being moved or purged, and another measurement follows. */
 static bool agrees_with_deleted_volumes(const struct disk *d, const struct disk_space *space)
 {
@@ -286,6 +321,7 @@ static void measured(void *ctx, const struct runtime_result *r, const struct dis
         reclaim_for_grants(d);
     if (d == &s->system)
         check_host_paths(s);
+    check_missing_data(d);
     publish(s);
 }
 
@@ -307,6 +343,8 @@ static bool add_grant(void *ctx, struct object *o)
         !deleted_volumes_takes(volume)) {
         field_put_cstr(&g->fields, DISK_GRANT_NAME, name + 1);
         field_put_u64(&g->fields, DISK_GRANT_BYTES, (uint64_t)storage_volume_size(volume));
+        if (should_have_data(volume))
+            field_put_u64(&g->fields, DISK_GRANT_HAS_DATA, 1);
     }
     return true;
 }
@@ -465,6 +503,27 @@ const struct disk_space *volume_space_system(const struct volume_space *s)
 const char *volume_space_host_paths_full(const struct volume_space *s)
 {
     return s->host_paths_full[0] ? s->host_paths_full : NULL;
+}
+
+const char *volume_space_missing_data(const struct volume_space *s, struct arena *a)
+{
+    const char *claim = s->system.missing_claim;
+    int64_t count = s->system.space.missing_count;
+    for (const struct json *entry = json_first(storage_disks_of_node(a, own_node(s, a))); entry;
+         entry = entry->next) {
+        const struct disk *d =
+            map_get(&s->data_disks, data_disk_id_of_directory(json_path_str(entry, "path")));
+        count += d ? d->space.missing_count : 0;
+        if (d && !claim[0])
+            claim = d->missing_claim;
+    }
+    if (!claim[0])
+        return NULL;
+    const char *more = count > 1 ? arena_printf(a, " and %lld more", (long long)count - 1) : "";
+    return arena_printf(a,
+                        "the data of the claim %s%s is missing: restore a backup with keelson "
+                        "volume restore, import an archive, or delete the claim to start empty",
+                        claim, more ? more : "");
 }
 
 int volume_space_new(struct node *n, struct cache *volumes, struct volume_space **ret_space)

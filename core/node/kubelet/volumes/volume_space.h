@@ -43,5 +43,7 @@ int64_t volume_space_keep(const struct volume_space *s, enum disk_unit unit);
 const struct disk_space *volume_space_system(const struct volume_space *s);
 /* A message while hostPaths have reached their quota; otherwise NULL. */
 const char *volume_space_host_paths_full(const struct volume_space *s);
+/* A message while a claim's volume has no directory on a disk that is present; otherwise NULL. */
+const char *volume_space_missing_data(const struct volume_space *s, struct arena *a);
 
 #endif
