@@ -10,6 +10,7 @@
 
 #include "drivers/boot/device_names.h"
 #include "drivers/boot/disk_layout.h"
+#include "drivers/boot/disk_writes.h"
 #include "drivers/boot/sysfs.h"
 #include "drivers/boot/system_image.h"
 #include "drivers/boot/tool.h"
@@ -27,6 +28,7 @@ struct update {
     struct buf record; /* of the device at hand */
     int rc;            /* the first failure; the other links are made all the same */
     struct err *err;
+    struct disk_writes writes;
 };
 
 static void add_link(struct update *u, const char *dir, const char *name, const char *suffix,
@@ -102,6 +104,8 @@ static bool add_content(struct update *u, const char *device)
 {
     static const char bluestore[] = "bluestore block device";
     char start[sizeof bluestore - 1];
+    const uint64_t written = disk_writes_count(device);
+    enum disk_content content = DISK_BLANK;
     const char *path = arena_printf(&u->arena, "/dev/%s", device);
     CLEANUP_FD int fd =
         path && file_exists(FILE_HERE, blkid) ? open(path, O_RDONLY | O_CLOEXEC) : -1;
@@ -110,12 +114,15 @@ static bool add_content(struct update *u, const char *device)
     const struct str type =
         memcmp(start, bluestore, sizeof start) ? probe(u, "TYPE", path) : STR("ceph_bluestore");
     if (type.n) {
+        content = DISK_RECOGNIZED;
         udev_data_put(&u->record, "ID_FS_TYPE", device_names_escape(&u->arena, type));
         add_content_name(u, "disk/by-uuid", "UUID", path);
         add_content_name(u, "disk/by-label", "LABEL", path);
     } else if (!is_blank(fd)) {
+        content = DISK_UNKNOWN;
         udev_data_put(&u->record, "ID_FS_TYPE", "unknown");
     }
+    disk_writes_add(&u->writes, device, written, content);
     return type.p != NULL;
 }
 
@@ -247,6 +254,7 @@ int device_links_update(struct err *err)
     arena_init(&u.arena, ARENA_BYTES);
     map_init(&u.wanted);
     buf_init(&u.record, RECORD_BYTES);
+    disk_writes_begin(&u.writes);
     const char *boot = *sysfs_list(&u.arena, DEVICE_DISK);
     const char *const *disks = sysfs_list(&u.arena, "/sys/block/*");
     for (int first = 1; first >= 0; first--)
@@ -263,8 +271,9 @@ int device_links_update(struct err *err)
     remove_others(&u, "/dev/disk/by-*/*");
     remove_others(&u, "/dev/serial/by-*/*");
     remove_others(&u, UDEV_DATA_DIR "/b*");
+    const int rc = disk_writes_end(&u.writes, u.rc < 0 ? NULL : err);
     buf_done(&u.record);
     map_done(&u.wanted, NULL);
     arena_done(&u.arena);
-    return u.rc;
+    return u.rc < 0 ? u.rc : rc;
 }

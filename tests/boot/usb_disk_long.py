@@ -115,6 +115,21 @@ def plugged_devices_get_drivers_and_names(m: Machine) -> None:
     m.until("cd /host/dev; ! ls serial/by-id/* && ! ls disk/by-label/my*")
 
 
+def a_disk_that_a_pod_formats_through_its_own_node_is_probed_again(m: Machine) -> None:
+    """As with a privileged pod's /dev or a Block volume. The record is what lsblk shows in other pods."""
+    Disk(m.dir / "raw.img").path.write_bytes(bytes(8 * MIB))
+    m.monitor("drive_add 0 id=raw,file=raw.img,format=raw,if=none")
+    m.monitor("device_add usb-storage,id=usb4,drive=raw,serial=RAW-1")
+    record = m.until("grep -l ^E:ID_SERIAL=.*RAW-1 /host/run/udev/data/b*[0-9]").strip()
+    m.inside("mknod /dev/own b " + record.rpartition("/b")[2].replace(":", " "))
+    for _ in range(2):  # an update that is still due from the hotplug could do one of these
+        m.inside("mke2fs -L own /dev/own")
+        m.until(f"grep E:ID_FS_TYPE=ext {record} && test -b /host/dev/disk/by-label/own")
+        m.inside("dd if=/dev/zero of=/dev/own bs=64k count=128")
+        m.until(f"! grep ID_FS_TYPE {record} && test ! -e /host/dev/disk/by-label/own")
+    m.monitor("device_del usb4")
+
+
 def check_layout(disk: Disk, journal: str) -> None:
     assert "No errors detected" in run("sh", "-c", f"sfdisk --verify {disk.path} 2>&1 | head -n 2")
     boot, state = (disk.partitions()[f"KEELSON-{name}"] for name in ("BOOT", "STATE"))
@@ -187,7 +202,8 @@ def a_small_disk_is_told_the_minimum(m: Machine) -> None:
 
 
 STEPS = [boots_the_stick_and_not_its_inner_copy, a_machine_of_256_mb_runs_a_pod, modules_load_on_demand_from_the_verified_image,
-         plugged_devices_get_drivers_and_names, the_disk_has_the_layout_for_upgrades, a_late_disk_is_waited_for,
+         plugged_devices_get_drivers_and_names, a_disk_that_a_pod_formats_through_its_own_node_is_probed_again,
+         the_disk_has_the_layout_for_upgrades, a_late_disk_is_waited_for,
          a_destroyed_superblock_is_repaired, an_ipmi_watchdog_is_armed_and_a_channel_has_its_name,
          free_space_is_trimmed_after_a_week, an_error_at_run_time_leads_to_a_restart_and_a_check,
          an_enlarged_disk_keeps_its_second_boot_partition, a_small_disk_is_told_the_minimum]

@@ -4,6 +4,7 @@
 #include "drivers/boot/boot_disk.h"
 #include "drivers/boot/crash_record.h"
 #include "drivers/boot/device_links.h"
+#include "drivers/boot/disk_writes.h"
 #include "drivers/boot/ext4_tools.h"
 #include "drivers/boot/modules.h"
 #include "drivers/boot/state_fs.h"
@@ -36,6 +37,12 @@ int modules_load_for_all_devices(struct err *err)
     const int rc = attempt(POINT_CALL, "load all drivers", err);
     machine.has_drivers |= rc == 0;
     return rc;
+}
+
+bool disk_writes_poll(uint64_t poll)
+{
+    (void)poll;
+    return false;
 }
 
 int device_links_update(struct err *err)

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "drivers/boot/device_links.h"
+#include "drivers/boot/disk_writes.h"
 #include "drivers/boot/tool.h"
 #include "kernel-glue/boot/uevent.h"
 #include "lib/port/file.h"
@@ -131,6 +132,42 @@ static void only_a_write_to_a_disk_is_noticed(void **state)
     close(fd);
 }
 
+/* The disk is written before each poll. Returns the number of updates. */
+static int updates_while_written(int polls)
+{
+    static int sectors;
+    char stat[64];
+    int updates = 0;
+    for (int poll = 1; poll <= polls; poll++) {
+        snprintf(stat, sizeof stat, "1 0 8 0 1 0 %9d 0", sectors += 8);
+        write_at("/sys/block/sda/stat", 0, stat);
+        if (disk_writes_poll((uint64_t)poll)) {
+            assert_int_equal(device_links_update(NULL), 0);
+            assert_false(disk_writes_poll(0));
+            updates++;
+        }
+    }
+    return updates;
+}
+
+static void writes_through_other_nodes_are_noticed_and_a_busy_disk_ever_more_seldom(void **state)
+{
+    (void)state;
+    blkid_status = 2;
+    recorded_type(0, "");
+    assert_int_equal(updates_while_written(8), 8);
+    recorded_type(0, "data");
+    assert_int_equal(updates_while_written(64), 7);
+    assert_true(mkdir("/sys/fs", 0700) == 0 && mkdir("/sys/fs/xfs", 0700) == 0);
+    assert_int_equal(mkdir("/sys/fs/xfs/sda", 0700), 0);
+    recorded_type(0, ""); /* formatted and mounted since its probe */
+    assert_int_equal(updates_while_written(1), 1);
+    recorded_type(0, "bluestore block device");
+    assert_int_equal(updates_while_written(8), 0);
+    assert_int_equal(rmdir("/sys/fs/xfs/sda"), 0);
+    assert_true(disk_writes_poll(1));
+}
+
 int main(void)
 {
     if (needs_unmet(NEED_CHROOT) && needs_skip("device_links_test", NEED_USER_NAMESPACE))
@@ -138,6 +175,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_a_blank_disk_is_recorded_as_empty),
         cmocka_unit_test(only_a_write_to_a_disk_is_noticed),
+        cmocka_unit_test(writes_through_other_nodes_are_noticed_and_a_busy_disk_ever_more_seldom),
     };
     return cmocka_run_group_tests(tests, enter_root, leave_root);
 }
