@@ -220,6 +220,13 @@ static struct node_path_limits path_limits(void *ctx)
     return (struct node_path_limits){api_client_behind_nat(r->api), proxy_delegates_dns(r->proxy)};
 }
 
+static void keys_changed(void *ctx)
+{
+    const struct node_role *r = ctx;
+    if (r->agent)
+        machine_agent_keys_changed(r->agent);
+}
+
 static struct client *local_client(void *ctx)
 {
     return api_client_local(((struct node_role *)ctx)->api);
@@ -451,6 +458,7 @@ static void fill(struct node_role *r, struct node_options *o)
         .pool_notes = &r->pool_notes,
         .relay_wanted = relay_wanted,
         .path_limits = path_limits,
+        .keys_changed = keys_changed,
         .route_probe = &netif_route_probe,
         .ctx = r,
     };

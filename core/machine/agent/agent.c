@@ -118,6 +118,13 @@ void machine_agent_report(struct machine_agent *agent, const struct machine_repo
             parts[i]->report(agent->selves[i], report);
 }
 
+void machine_agent_keys_changed(struct machine_agent *agent)
+{
+    for (size_t i = 0; i < PART_COUNT; i++)
+        if (parts[i]->keys_changed)
+            parts[i]->keys_changed(agent->selves[i]);
+}
+
 void machine_agent_wake(struct machine_agent *agent, int64_t delay_ms)
 {
     struct loop *loop = agent->options.loop;

@@ -66,6 +66,7 @@ struct machine_part {
     void (*node_missing)(void *self);
     /* Called soon after start, and when the report changes. */
     void (*report)(void *self, const struct machine_report *report);
+    void (*keys_changed)(void *self); /* see machine_agent_keys_changed */
     void (*stop)(void *self);
 };
 
@@ -79,6 +80,8 @@ int machine_agent_connect(struct machine_agent *agent, struct client *client,
                           struct cache *self) MUST_CHECK;
 
 void machine_agent_report(struct machine_agent *agent, const struct machine_report *report);
+/* Someone else may have stored or removed a key on the node's disk. */
+void machine_agent_keys_changed(struct machine_agent *agent);
 
 /* For parts. */
 const struct machine_agent_options *machine_agent_options(const struct machine_agent *agent);

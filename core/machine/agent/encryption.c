@@ -33,6 +33,8 @@ struct encryption {
     struct arena arena;  /* of `status` */
     struct json *status; /* NULL: not known */
     bool operating, removal_due;
+    bool outdated; /* the disk has changed since the last inspection began */
+    uint64_t device_changes;
     struct client_call *call;
     int64_t not_before_ms, refresh_ms;
     struct backoff backoff, refresh_backoff;
@@ -190,6 +192,9 @@ static void sync_encryption(void *self, const struct json *machine, const struct
         return;
     const int64_t format = json_path_i64(e->status, "storedFormat", 0);
     notice_configuration(e, machine);
+    if (e->outdated)
+        e->refresh_ms = 0;
+    e->outdated = false;
     if (e->status || e->message[0])
         report(e);
     if (e->not_before_ms > now_ms(e))
@@ -202,6 +207,24 @@ static void sync_encryption(void *self, const struct json *machine, const struct
         get_cluster_format(e);
     else
         machine_agent_wake(e->agent, e->refresh_ms - now_ms(e));
+}
+
+static void outdate(void *self)
+{
+    struct encryption *e = self;
+    e->outdated = true;
+    machine_agent_wake(e->agent, 0);
+}
+
+/* A cidata volume may have come or gone. Its link follows later, so the refreshes start over. */
+static void take_report(void *self, const struct machine_report *report)
+{
+    struct encryption *e = self;
+    if (report->device_changes == e->device_changes)
+        return;
+    e->device_changes = report->device_changes;
+    backoff_reset(&e->refresh_backoff);
+    outdate(e);
 }
 
 static int start(struct machine_agent *agent, void **ret_self)
@@ -226,5 +249,9 @@ static void stop(void *self)
     mem_free(e);
 }
 
-const struct machine_part machine_part_encryption = {
-    .name = "encryption", .start = start, .sync = sync_encryption, .stop = stop};
+const struct machine_part machine_part_encryption = {.name = "encryption",
+                                                     .start = start,
+                                                     .sync = sync_encryption,
+                                                     .report = take_report,
+                                                     .keys_changed = outdate,
+                                                     .stop = stop};

@@ -82,6 +82,7 @@ struct node_options {
     /* Optional: whether something is to carry the packets of the UDP tunnel. */
     void (*relay_wanted)(void *ctx, bool wanted);
     struct node_path_limits (*path_limits)(void *ctx); /* optional */
+    void (*keys_changed)(void *ctx); /* optional: those of volumes may have, on the disk */
     void *ctx;
     const struct route_probe *route_probe; /* optional: without it, direct routes are not verified */
     bool leaving; /* the machine is being reset: its Node is not created again */

@@ -27,7 +27,7 @@ extern const struct scenario eviction_scenarios[], pressure_scenarios[], shutdow
 extern const struct scenario lease_scenarios[], name_scenarios[], virtual_ip_scenarios[];
 extern const struct scenario clock_scenarios[], joining_scenarios[], token_scenarios[],
     restore_scenarios[];
-extern const struct scenario deleted_volume_scenarios[];
+extern const struct scenario deleted_volume_scenarios[], encryption_scenarios[];
 extern const struct scenario notify_scenarios[], secret_scenarios[];
 extern const struct scenario upgrade_scenarios[], upgrade_drain_scenarios[];
 extern const struct scenario kernel_argument_scenarios[];

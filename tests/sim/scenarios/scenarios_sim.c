@@ -24,6 +24,7 @@ static const struct scenario *const tables[] = {
     joining_scenarios,       token_scenarios,      upgrade_scenarios,
     upgrade_drain_scenarios, restore_scenarios,    deleted_volume_scenarios,
     notify_scenarios,        secret_scenarios,     kernel_argument_scenarios,
+    encryption_scenarios,
 };
 
 #define EACH_SCENARIO(s)                                   \

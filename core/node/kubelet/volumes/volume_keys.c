@@ -144,6 +144,9 @@ static void operated(void *ctx, const struct operation_result *r)
         loop_timer_set(loop, &k->timer, REFRESH_MS);
     if (was_awaited)
         node_pods_wake(k->node);
+    if (k->in_use && (was_awaited || json_count(json_get(r->body, "updated"))) &&
+        k->node->o.keys_changed)
+        k->node->o.keys_changed(k->node->o.ctx);
 }
 
 static void index_directory(const struct json *volume, void (*emit)(void *, const char *),
