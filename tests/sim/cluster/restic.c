@@ -303,7 +303,7 @@ static int restore(struct step *s)
         misses++;
         return err_set(&s->err, E_NOT_FOUND, "the repository no longer has that snapshot");
     }
-    const struct restic_record *r = snapshot->content;
+    struct restic_record *r = snapshot->content;
     put(&staged[s->machine], argument(s, "path"), NULL);
     world_remove(s->machine, staging);
     world_write(s->machine, file, STR("half of a restore"));
@@ -317,6 +317,7 @@ static int restore(struct step *s)
     if (!argument(s, "part")[0] && json_path_i64(s->on.job, "encryption", 0))
         world_write(s->machine, sim_text("%s/" ENCRYPTED_MARK, staging), STR(""));
     put(&staged[s->machine], argument(s, "path"), r);
+    r->restored_ns = sim.now_ns;
     return 0;
 }
 

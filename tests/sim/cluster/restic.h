@@ -26,7 +26,8 @@ struct restic_record {
     const char *cluster, *backup, *namespace, *claim, *volume;
     int64_t run_s, read_s;
     const char *rows;
-    int objects; /* the snapshots that have it now */
+    int objects;         /* the snapshots that have it now */
+    int64_t restored_ns; /* when a restore has last read it; 0: never */
     struct restic_record *next;
 };
 

@@ -239,7 +239,8 @@ static struct verdict judge_record(const struct choice *c, const struct restic_r
     return cluster_of(r) != c->cluster && !ledger_promise(c, r->claim) ? flagged : wrong;
 }
 
-/* Several backups have the same data if the pod has not run in between. */
+/* Several backups have the same data if the pod has not run in between. The one that restic has
+ * read counts, if it is right. */
 struct verdict ledger_judge(const struct choice *c, const char *claim, const char *rows)
 {
     struct verdict best = {0};
@@ -247,6 +248,8 @@ struct verdict ledger_judge(const struct choice *c, const char *claim, const cha
         if (!is_committed(r) || !cstr_eq(r->claim, claim) || !cstr_eq(r->rows, rows))
             continue;
         const struct verdict v = judge_record(c, r);
+        if (v.record && r->restored_ns > c->since_ns)
+            return v;
         if (v.record && (!best.record || best.needs_problem))
             best = v;
     }
