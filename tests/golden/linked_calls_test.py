@@ -64,7 +64,7 @@ NO_CALLS = re.compile(r"(mem|str|is)[a-z_]+$|pthread_(?!create)|sem_(init|destro
 # The callers of functions whose arguments decide.
 BY_CALLER = {
     "syscall": {"open2": "openat2", "sockets_send": "sendmmsg", "path_exchange": "renameat2",
-                "cached_status": "statx", "path_stat_cached": "statx"},
+                "cached_status": "statx", "path_stat_cached": "statx", "path_stat_times": "statx"},
     "socket": {"netlink_socket_in": "socket(NETLINK_ROUTE)", "multicast_open": "socket(UDP)", "packet_card_of": "socket(UDP)",
                "packet_open": "socket(AF_PACKET)", "sockets_connect_guarded": "socket(TCP)", "udp_relay_connect": "socket(UDP)",
                "send_syn": "socket(TCP)"},
