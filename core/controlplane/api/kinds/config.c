@@ -1,5 +1,6 @@
 /* ConfigMaps and Secrets: keys, sizes, types, immutability. */
 #include "controlplane/api/kinds/kinds.h"
+#include "kube/registry/login.h"
 #include "lib/codec/credential_text.h"
 #include "lib/codec/json_index.h"
 #include "lib/codec/names.h"
@@ -82,7 +83,6 @@ static void need_json(struct write *w, const char *key)
 {
     const struct json *value = json_get(json_get(w->object, "data"), key);
     struct str s = json_str(value);
-    struct err why = {0};
     struct json *parsed = NULL;
     size_t n = 0;
     if (!value) {
@@ -92,7 +92,7 @@ static void need_json(struct write *w, const char *key)
     char *bytes = arena_alloc(w->a, s.n + 4);
     if (!bytes || base64_decode(bytes, &n, s) < 0)
         return; /* the decoder said so already */
-    bool good = n && json_parse(w->a, str_make(bytes, n), NULL, &parsed, &why) == 0;
+    bool good = n && pull_login_parse_config(w->a, str_make(bytes, n), &parsed) == 0;
     if (good && json_is(parsed, JSON_OBJECT))
         return;
     const bool marked = credential_unmarked(str_make(bytes, n)).n < n || credential_is_utf16(str_make(bytes, n));

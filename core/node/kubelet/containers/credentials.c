@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "kube/registry/login.h"
 #include "lib/base/limits.h"
 #include "lib/codec/json_list_index.h"
 #include "node/kubelet/images/pull_record.h"
@@ -73,14 +74,18 @@ static bool hosts_match(struct str pattern, struct str host)
     return !str_split(&host, '.', &own);
 }
 
-/* Without scheme, and without the version that old clients put behind the host. */
+/* A key is a URL, of which only the host and the path count. */
 static struct str plain_key(struct str key)
 {
     static const char *const schemes[] = {"https://", "http://"};
     for (int i = 0; i < 2; i++)
         if (str_starts(key, str_of(schemes[i])))
             key = str_make(key.p + strlen(schemes[i]), key.n - strlen(schemes[i]));
-    return key;
+    struct str rest = key;
+    const struct str host = cut(&rest, '/');
+    struct str path = cut(&rest, '#');
+    const size_t user_bytes = (size_t)(str_find_byte(host, '@') + 1);
+    return str_make(key.p + user_bytes, host.n - user_bytes + cut(&path, '?').n);
 }
 
 bool credentials_match(struct str key, struct str image)
@@ -117,7 +122,7 @@ static const struct json *decode(struct arena *a, const struct json *secret, str
     char *raw = arena_alloc(a, text.n / 4 * 3 + 4);
     struct json *config = NULL;
     size_t n = 0;
-    if (!text.n || !raw || base64_decode(raw, &n, text) < 0 || json_parse(a, str_make(raw, n), NULL, &config, NULL) < 0)
+    if (!text.n || !raw || base64_decode(raw, &n, text) < 0 || pull_login_parse_config(a, str_make(raw, n), &config) < 0)
         return NULL;
     return config;
 }
@@ -202,7 +207,7 @@ int credentials_for(struct pod *p, struct arena *a, const struct json *spec, con
         c.incomplete |= rc < 0 && rc != -E_NOT_FOUND && rc != -E_FORBIDDEN;
         if (rc < 0)
             continue;
-        take_matching(&f, secret, json_get(decode(a, secret, STR(".dockerconfigjson")), "auths"));
+        take_matching(&f, secret, pull_login_member(decode(a, secret, STR(".dockerconfigjson")), "auths"));
         take_matching(&f, secret, decode(a, secret, STR(".dockercfg")));
     }
     int rc = put_logins(p, a, &all, &c.pull);

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "fake_world.h"
+#include "kube/registry/login.h"
 #include "node/kubelet/containers/credentials.h"
 
 static struct world w;
@@ -36,6 +37,8 @@ static void keys_are_hosts_patterns_and_paths(void **state)
         {"reg.example", "reg.example/app", true},
         {"https://reg.example/v2/", "reg.example/app", true},
         {"https://index.docker.io/v1/", "docker.io/library/nginx", true},
+        {"https://user@reg.example/team?a#b", "reg.example/team/app", true},
+        {"reg.example@other.example", "reg.example/app", false},
         {"docker.io", "docker.io/library/nginx", true},
         {"reg.example/team", "reg.example/team/app", true},
         {"reg.example/team", "reg.example/other/app", false},
@@ -81,6 +84,33 @@ static void every_matching_login_is_handed_on_the_nearest_first(void **state)
     world_run(&w, 3000);
     assert_int_equal(rt_count(&w, "image_pull reg.example/team/app:v1 auth=[{\"auth\":\"dGVhbQ==\"},{\"auth\":\"b25l\"},"
                                   "{\"auth\":\"dHdv\"},{\"username\":\"u\",\"password\":\"p\"}]"), 1);
+}
+
+static void a_configuration_is_read_as_go_does(void **state)
+{
+    (void)state;
+    put_secret("odd", ".dockerconfigjson", "{\"a\":\"\xe4\",\"Auths\":{\"reg.example\":{},\"reg.example\":{\"auth\":\"b25l\"}}}");
+    w.rt.image_missing = true;
+    api_put_pod(&w, "p1", "\"imagePullSecrets\":[{\"name\":\"odd\"}],\"containers\":[{\"name\":\"app\",\"image\":\"reg.example/app:v1\"}]");
+    world_run(&w, 3000);
+    assert_int_equal(rt_count(&w, "image_pull reg.example/app:v1 auth=[{\"auth\":\"b25l\"}]"), 1);
+}
+
+static void a_login_has_many_spellings(void **state)
+{
+    static const char *const logins[] = {
+        "{\"auth\":\"dXNlcjpw\\r\\nOg==\\n\"}", "{\"auth\":\"dXNlcjpwOg\"}", "{\"Auth\":\"dXNlcjpwOg==\"}",
+        "{\"Username\":\"user\",\"PASSWORD\":\"p:\",\"password\":null}", "{\"auth\":\"dXNlcjpwOg==\",\"identitytoken\":\"t\"}"};
+    (void)state;
+    for (size_t i = 0; i < sizeof logins / sizeof logins[0]; i++) {
+        struct json *entry;
+        struct pull_login l;
+        assert_int_equal(json_parse(&a, str_of(logins[i]), NULL, &entry, NULL), 0);
+        assert_int_equal(pull_login_parse(&a, entry, &l, NULL), 0);
+        assert_non_null(l.username);
+        assert_string_equal(l.username, "user");
+        assert_string_equal(l.password, "p:");
+    }
 }
 
 #define PRIVATE "reg.example/app:v1"
@@ -171,6 +201,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(keys_are_hosts_patterns_and_paths),
         cmocka_unit_test_setup_teardown(every_matching_login_is_handed_on_the_nearest_first, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_configuration_is_read_as_go_does, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_login_has_many_spellings, setup, teardown),
         cmocka_unit_test_setup_teardown(a_private_image_needs_credentials_that_were_verified, setup, teardown),
         cmocka_unit_test_setup_teardown(a_private_image_restarts_while_its_secret_cannot_be_fetched, setup, teardown),
         cmocka_unit_test_setup_teardown(the_policy_says_which_images_are_verified, setup, teardown),

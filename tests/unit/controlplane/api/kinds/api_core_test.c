@@ -40,6 +40,7 @@ static void node_rules(void **state)
 #define SECRET(type_, ...) J({"metadata" : {"name" : "s"}, "type" : type_, "stringData" : {__VA_ARGS__}})
 static const struct invalid_case secrets[] = {
     {SECRET("kubernetes.io/dockerconfigjson", ".dockerconfigjson" : "{}"), ""},
+    {SECRET("kubernetes.io/dockercfg", ".dockercfg" : "{\"a\":{},\"a\":{}}"), ""},
     {SECRET("kubernetes.io/dockerconfigjson", "x" : "y"),
      "Required data[.dockerconfigjson]: Required value"},
     {SECRET("kubernetes.io/dockercfg", ".dockercfg" : ""),
