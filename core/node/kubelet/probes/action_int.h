@@ -35,7 +35,7 @@ void httpget_free(struct httpget *h); /* accepts NULL */
 /* ---- web.c ---- */
 struct web;
 /* The address of a target (an httpGet, a tcpSocket or a grpc): its host or the pod's, its port or that of
- * the container's port of that name. */
+ * the container's port of that name. The family is 0 for a host name, which has yet to be resolved. */
 int web_address(struct container *c, const struct json *container, const struct json *target,
                 struct net_addr *ret_addr, struct err *err) MUST_CHECK;
 /* hook: any answer is a success. */

@@ -23,6 +23,9 @@ struct web {
     struct net_addr to;
     bool get, tls, hook;
     char host[HOST_BYTES]; /* as a URL names it: where redirects may lead */
+    bool named;            /* host is not an IP address */
+    struct resolve *lookup;
+    struct err lookup_failure;
     char *target; /* path and query */
     struct buf headers; /* of the spec, each with its line end; but Host */
     char *host_header;  /* of the spec, or NULL; only for the first target and those relative to it */
@@ -54,10 +57,8 @@ int web_address(struct container *c, const struct json *container, const struct 
     if (port == 0)
         return err_set(err, E_INVALID, "the handler's port is neither a number nor the name of a port");
     if (host.n) {
-        if (str_is(host, "localhost"))
-            host = STR("127.0.0.1");
-        if (net_addr_parse(host, false, ret_addr) < 0)
-            return err_set(err, E_UNSUPPORTED, "host " STR_FMT " of the handler is not an IP address", STR_ARG(host));
+        if (net_addr_parse(str_is(host, "localhost") ? STR("127.0.0.1") : host, false, ret_addr) < 0)
+            *ret_addr = (struct net_addr){0};
     } else {
         *ret_addr = network_pod_ips(p).at[0];
     }
@@ -67,40 +68,94 @@ int web_address(struct container *c, const struct json *container, const struct 
 
 /* ---- the request ---- */
 
-/* An empty User-Agent or Accept removes the default one. */
-static int take_headers(struct web *w, const struct json *get)
+/* The value of the first header of that name, or NULL. */
+static const char *first_header(const struct json *headers, struct str name)
 {
-    bool agent = false, accept = false;
-    for (struct json *h = json_first(json_get(get, "httpHeaders")); h; h = h->next) {
-        struct str name = json_path_str(h, "name");
-        agent |= str_eq_nocase(name, STR("User-Agent"));
-        accept |= str_eq_nocase(name, STR("Accept"));
-        if (str_eq_nocase(name, STR("Host")))
-            node_text_set(&w->host_header, json_path_cstr(h, "value"));
-        else if (json_path_str(h, "value").n ||
-                 !(str_eq_nocase(name, STR("User-Agent")) || str_eq_nocase(name, STR("Accept"))))
-            buf_printf(&w->headers, STR_FMT ": " STR_FMT "\r\n", STR_ARG(name), STR_ARG(json_path_str(h, "value")));
+    for (const struct json *h = json_first(headers); h; h = h->next)
+        if (str_eq_nocase(json_path_str(h, "name"), name))
+            return json_path_cstr(h, "value");
+    return NULL;
+}
+
+/* As Go spells it: "x-a" as "X-A". */
+static void put_header(struct buf *out, struct str name, struct str value)
+{
+    for (size_t i = 0; i < name.n; i++) {
+        const char lower = (char)(name.p[i] | 0x20);
+        const bool starts_word = i == 0 || name.p[i - 1] == '-';
+        buf_putc(out, lower < 'a' || lower > 'z' ? name.p[i] : starts_word ? (char)(lower - 0x20) : lower);
     }
-    if (!agent)
-        buf_puts(&w->headers, "User-Agent: kube-probe/1." KUBERNETES_MINOR "\r\n");
+    buf_printf(out, ": " STR_FMT "\r\n", STR_ARG(str_trim(value)));
+}
+
+/* Only the first Host and User-Agent count. An empty first User-Agent or Accept removes that header. */
+static int take_headers(struct web *w, const struct json *headers, struct err *err)
+{
+    const char *host = first_header(headers, STR("Host")), *accept = first_header(headers, STR("Accept"));
+    const char *agent = first_header(headers, STR("User-Agent"));
+    for (const struct json *h = json_first(headers); h; h = h->next) {
+        const struct str name = json_path_str(h, "name"), value = json_path_str(h, "value");
+        if (strcspn(value.p, "\r\n") < value.n)
+            return err_set(err, E_INVALID, "the value of the header " STR_FMT " has a line break or a NUL", STR_ARG(name));
+        if (str_eq_nocase(name, STR("Accept")) ? accept[0] : !str_eq_nocase(name, STR("Host")) && !str_eq_nocase(name, STR("User-Agent")))
+            put_header(&w->headers, name, value);
+    }
+    if (host && host[0])
+        node_text_set(&w->host_header, host);
+    if (!agent || agent[0])
+        put_header(&w->headers, STR("User-Agent"), str_of(agent ? agent : "kube-probe/1." KUBERNETES_MINOR));
     if (!accept)
-        buf_puts(&w->headers, "Accept: */*\r\n");
+        put_header(&w->headers, STR("Accept"), STR("*/*"));
     return w->headers.failed ? -E_NOMEM : 0;
 }
 
-/* `base` and `rest` become the target, without a fragment, and with what no URL may hold escaped. */
+static bool has_any(struct str text, const char *set)
+{
+    for (size_t i = 0; i < text.n; i++)
+        if ((unsigned char)text.p[i] <= ' ' || (unsigned char)text.p[i] > '~' || strchr(set, text.p[i]))
+            return true;
+    return false;
+}
+
+/* Escapes spaces, control characters, bytes beyond ASCII and those in `set`. */
+static void put_escaped(struct buf *out, struct str text, const char *set)
+{
+    for (size_t i = 0; i < text.n; i++)
+        if (has_any(str_make(text.p + i, 1), set))
+            buf_printf(out, "%%%02X", (unsigned char)text.p[i]);
+        else
+            buf_putc(out, text.p[i]);
+}
+
+static bool has_bad_escape(struct str path)
+{
+    uint8_t byte;
+    for (size_t i = 0; i < path.n; i++)
+        if (path.p[i] == '%' && (path.n - i < 3 || hex_decode(&byte, 1, str_make(path.p + i + 1, 2)) < 0))
+            return true;
+    return false;
+}
+
+#define NOT_IN_PATH "\"<>\\^`{|}"
+#define DISCOURAGED "!'()*[]" /* Go escapes these only in a path that needs other escapes */
+
+/* `base` and `rest` become the target, without a fragment, and escaped as Go does. */
 static int set_target(struct web *w, struct str base, struct str rest)
 {
     struct buf b CLEANUP_BUF = {0};
-    size_t n;
+    size_t n = 0, end;
     buf_init(&b, REQUEST_BYTES);
     buf_append_str(&b, base.n || str_starts(rest, STR("/")) ? base : STR("/"));
-    for (size_t i = 0; i < rest.n && rest.p[i] != '#'; i++) {
-        unsigned char c = (unsigned char)rest.p[i];
-        if (c <= ' ' || c > '~')
-            buf_printf(&b, "%%%02X", c);
-        else
-            buf_putc(&b, (char)c);
+    while (n < rest.n && rest.p[n] != '?' && rest.p[n] != '#')
+        n++;
+    for (end = n; end < rest.n && rest.p[end] != '#';)
+        end++;
+    const struct str path = str_make(rest.p, n);
+    if (has_bad_escape(path)) { /* it is no URL, so all of it is the path */
+        put_escaped(&b, rest, NOT_IN_PATH DISCOURAGED "%?#");
+    } else {
+        put_escaped(&b, path, has_any(path, NOT_IN_PATH) ? NOT_IN_PATH DISCOURAGED : "");
+        put_escaped(&b, str_make(rest.p + n, end - n), "");
     }
     char *target = buf_take(&b, &n);
     if (!target)
@@ -119,8 +174,11 @@ static int ask(struct web *w)
     char at[NET_ADDR_TEXT];
     buf_init(&head, REQUEST_BYTES);
     if (w->get) {
-        buf_printf(&head, "GET %s HTTP/1.1\r\nHost: %s\r\n", w->target,
-                   w->host_header ? w->host_header : net_addr_format(&w->to, true, at));
+        buf_printf(&head, "GET %s HTTP/1.1\r\n", w->target);
+        if (w->named && !w->host_header)
+            buf_printf(&head, "Host: %s:%u\r\n", w->host, w->to.port);
+        else
+            buf_printf(&head, "Host: %s\r\n", w->host_header ? w->host_header : net_addr_format(&w->to, true, at));
         buf_append_str(&head, buf_str(&w->headers));
         buf_puts(&head, "Connection: close\r\n\r\n");
         r.head = buf_str(&head);
@@ -151,10 +209,16 @@ static bool take_authority(struct web *w, bool tls, struct str rest, struct str 
     while (n < rest.n && !strchr("/?#", rest.p[n]))
         n++;
     struct str authority = str_make(rest.p, n);
-    if (net_addr_parse(authority, true, &to) < 0)
+    if (w->named) {
+        struct str name;
+        uint64_t port = 0;
+        if (!str_split(&authority, ':', &name) || !str_is(name, w->host) ||
+            (authority.n && (str_to_u64(authority, &port) < 0 || port > UINT16_MAX)))
+            return false;
+        to.port = (uint16_t)port;
+    } else if (net_addr_parse(authority, true, &to) < 0 || !cstr_eq(net_addr_format(&to, false, host), w->host)) {
         return false;
-    if (!cstr_eq(net_addr_format(&to, false, host), w->host))
-        return false;
+    }
     w->to.port = to.port ? to.port : tls ? 443 : 80;
     w->tls = tls;
     node_text_set(&w->host_header, NULL);
@@ -250,6 +314,32 @@ static void answered(void *ctx, const struct httpget_answer *answer)
     }
 }
 
+static void resolved(void *ctx, int rc, const struct net_addr *addrs, size_t count)
+{
+    struct web *w = ctx;
+    w->lookup = NULL;
+    if (rc < 0 || !count) {
+        w->done(w->ctx, ACTION_FAILURE, w->lookup_failure.text);
+        return;
+    }
+    w->to = addrs[0];
+    if ((rc = ask(w)) < 0)
+        w->done(w->ctx, ACTION_ERROR, err_text(rc));
+}
+
+/* host: as the handler has it. A name is looked up as the node sees it. */
+static int begin(struct web *w, struct str host, struct err *err)
+{
+    const struct resolve_options options = {.loop = w->node->loop, .net = w->node->o.net, .source = w->node->o.names,
+                                            .done = resolved, .ctx = w, .err = &w->lookup_failure};
+    w->named = host.n && (!w->to.family || str_is(host, "localhost"));
+    if (!w->named)
+        net_addr_format(&w->to, false, w->host);
+    else if (has_any(host, "/:@") || !str_copy(w->host, sizeof w->host, host))
+        return err_set(err, E_INVALID, "host %.300s of the handler is neither a name nor an IP address", host.p);
+    return w->named && !w->to.family ? resolve_start(&options, w->host, w->to.port, &w->lookup) : ask(w);
+}
+
 int web_start(struct container *c, const struct json *container, const struct json *handler, bool hook,
               action_done_fn *done, void *ctx, struct web **ret_web, struct err *err)
 {
@@ -263,8 +353,11 @@ int web_start(struct container *c, const struct json *container, const struct js
     buf_init(&w->headers, REQUEST_BYTES);
     int rc = web_address(c, container, target, &w->to, err);
     if (rc == 0) {
-        net_addr_format(&w->to, false, w->host);
-        rc = set_target(w, (struct str){0}, path) < 0 || take_headers(w, get) < 0 ? -E_NOMEM : ask(w);
+        rc = set_target(w, (struct str){0}, path);
+        if (rc == 0)
+            rc = take_headers(w, json_get(get, "httpHeaders"), err);
+        if (rc == 0)
+            rc = begin(w, json_path_str(target, "host"), err);
         if (rc < 0 && !err->code)
             err_set(err, -rc, "%s", err_text(rc));
     }
@@ -279,6 +372,7 @@ void web_free(struct web *w)
 {
     if (!w)
         return;
+    resolve_cancel(w->lookup);
     httpget_free(w->connection);
     buf_done(&w->headers);
     mem_free(w->host_header);

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "fake_world.h"
+#include "node/kubelet/context.h"
 
 static struct world w;
 static struct arena a;
@@ -191,6 +192,42 @@ static void a_request_is_written_as_upstream_writes_it(void **state)
     assert_string_equal(READY, "true");
 }
 
+static void odd_paths_and_headers_are_written_as_upstream_writes_them(void **state)
+{
+    (void)state;
+    run_pod("\"httpGet\":{\"path\":\"/100%[?a\",\"port\":8080,\"httpHeaders\":[{\"name\":\"host\",\"value\":\"\"},"
+            "{\"name\":\"x-aB\",\"value\":\" b \"},{\"name\":\"User-Agent\",\"value\":\"1\"},{\"name\":\"User-Agent\",\"value\":\"2\"}]}");
+    assert_string_equal(answer(NULL), "GET /100%25%5B%3Fa HTTP/1.1\r\nHost: 10.244.0.2:8080\r\nX-Ab: b\r\nUser-Agent: 1\r\n"
+                                      "Accept: */*\r\nConnection: close\r\n\r\n");
+}
+
+static void a_header_with_a_line_break_is_not_sent(void **state)
+{
+    (void)state;
+    run_pod("\"httpGet\":{\"port\":8080,\"httpHeaders\":[{\"name\":\"A\",\"value\":\"1\\r\\nB: 2\"}]}");
+    world_run(&w, 1000);
+    assert_int_equal(w.connected, -1);
+    assert_true(api_has_event(&w, "Unhealthy", "header A has a line break"));
+}
+
+static int load_hosts(void *ctx, struct resolve_config *config, struct err *err)
+{
+    (void)ctx, (void)err;
+    buf_puts(&config->hosts, "192.0.2.7 nas\n");
+    return 0;
+}
+
+static void a_host_name_is_resolved(void **state)
+{
+    (void)state;
+    w.node->o.names.load = load_hosts;
+    run_pod("\"httpGet\":{\"host\":\"nas\",\"port\":8080}");
+    assert_string_equal(w.connected_to, "192.0.2.7:8080");
+    assert_non_null(strstr(answer("HTTP/1.1 302 Found\r\nLocation: http://nas:81/b\r\nContent-Length: 0\r\n\r\n"), "Host: nas:8080\r\n"));
+    assert_non_null(strstr(answer("HTTP/1.1 200 OK\r\n\r\n"), "GET /b HTTP/1.1\r\nHost: nas:81\r\n"));
+    assert_string_equal(READY, "true");
+}
+
 static void expect_large_request(const char *scheme)
 {
     enum { PATH_BYTES = 60000, HEADERS = 1000, VALUE_BYTES = 300 };
@@ -301,7 +338,10 @@ int main(void)
         T(a_good_status_is_ready),   T(a_bad_status_is_a_failure), T(an_answer_in_pieces_is_waited_for),
         T(silence_times_out),        T(what_is_no_http_fails),     T(a_server_that_hangs_up_fails),
         T(https_is_spoken_too),      T(tcp_only_connects),         T(redirects_on_the_same_host_are_followed),
-        T(a_redirect_elsewhere_is_a_success_with_a_warning),       T(redirects_in_a_circle_end), T(a_request_is_written_as_upstream_writes_it),
+        T(a_redirect_elsewhere_is_a_success_with_a_warning),       T(redirects_in_a_circle_end), T(odd_paths_and_headers_are_written_as_upstream_writes_them),
+        T(a_header_with_a_line_break_is_not_sent),
+        T(a_host_name_is_resolved),
+        T(a_request_is_written_as_upstream_writes_it),
         T(any_answer_does_for_a_hook), T(grpc_serving_is_ready),   T(grpc_says_what_is_wrong),
         T(a_large_request_is_sent),  T(a_large_request_is_sent_over_tls),
     };
