@@ -9,11 +9,11 @@
 
 enum { FILE_BYTES = 4 * 1024 * 1024, GROUPS = 65536 /* the kernel's NGROUPS_MAX */ };
 
-/* A name that is all digits is a number, never looked up as a name; past 2^31-2 it is refused. */
+/* A name that is all digits is a number, never looked up as a name; past 2^31-1 it is refused. */
 static int number(struct str s, uint32_t *ret_id)
 {
     uint64_t v;
-    if (str_to_u64(s, &v) < 0 || v >= INT32_MAX)
+    if (str_to_u64(s, &v) < 0 || v > INT32_MAX)
         return -E_SYNTAX;
     *ret_id = (uint32_t)v;
     return 0;
@@ -129,7 +129,7 @@ int users_find(struct arena *a, int root_fd, const char *text, int64_t uid, int6
     }
     if (uid < 0 && (numeric(user) || !user.n)) {
         if (user.n && number(user, &id) < 0)
-            return err_set(err, E_BAD_REQUEST, "user " STR_FMT ": must be between 0 and 2147483646", STR_ARG(user));
+            return err_set(err, E_BAD_REQUEST, "user " STR_FMT ": must be between 0 and 2147483647", STR_ARG(user));
         uid = user.n ? id : 0;
     }
     struct account account = find_account(passwd, user, uid);

@@ -97,6 +97,9 @@ int external_check_container(const struct container_spec *s, struct err *err)
         return refuse("a Localhost seccompProfile", err);
     if (s->apparmor_profile[0] && !cstr_eq(s->apparmor_profile, APPARMOR_DEFAULT))
         return refuse("a Localhost appArmorProfile", err);
+    for (size_t i = 0; i < s->annotation_count; i++)
+        if (str_starts(str_of(s->annotations[i].name), STR("dev.keelson.bytes.")))
+            return refuse("a variable or argument that is not UTF-8", err);
     if (s->device_count || s->hook_count)
         return refuse("a device of a plugin or DRA driver", err);
     for (const struct container_mount *m = s->mounts; m < s->mounts + s->mount_count; m++) {

@@ -75,16 +75,50 @@ static int fit_early_shim(const struct sandbox *pod, struct arena *a, struct con
     return 0;
 }
 
+/* Replaces the strings of process.<list> that have an annotation with their exact bytes. */
+static int take_exact_bytes(struct arena *a, const struct container_spec *s, const char *list,
+                            const char *const **strings, struct err *err)
+{
+    char prefix[32];
+    size_t count = 0;
+    STR_MUST_FORMAT(prefix, sizeof prefix, "dev.keelson.bytes.%s.", list);
+    while ((*strings)[count])
+        count++;
+    const char **exact = arena_alloc(a, (count + 1) * sizeof *exact);
+    if (!exact)
+        return err_set(err, E_NOMEM, "out of memory");
+    *strings = memcpy(exact, *strings, (count + 1) * sizeof *exact);
+    for (const struct container_pair *note = s->annotations; note < s->annotations + s->annotation_count; note++) {
+        if (!str_starts(str_of(note->name), str_of(prefix)))
+            continue;
+        uint64_t index;
+        size_t n;
+        char *bytes = arena_zalloc(a, strlen(note->value) + 4);
+        if (!bytes)
+            return err_set(err, E_NOMEM, "out of memory");
+        if (str_to_u64(str_of(note->name + strlen(prefix)), &index) < 0 || index >= count ||
+            base64_decode(bytes, &n, str_of(note->value)) < 0)
+            return err_set(err, E_BAD_REQUEST, "annotation %s is malformed", note->name);
+        exact[index] = bytes;
+    }
+    return 0;
+}
+
 /* What holds for each process of the container. */
 static int put_process(struct preparation *p, struct task *c, struct arena *a, struct container_spec *s, struct err *err)
 {
+    int rc = take_exact_bytes(a, s, "env", &s->env, err);
+    if (rc == 0 && !(p->flags & PLAN_EXEC))
+        rc = take_exact_bytes(a, s, "args", &s->args, err);
+    if (rc < 0)
+        return rc;
     if (!s->args[0])
         return err_set(err, E_INVALID, "no command");
     p->flags |= says(s, "dev.keelson.groups", "Strict") ? PLAN_OWN_GROUPS : 0;
     p->flags |= c->pod->first_id ? PLAN_USERS | PLAN_POD_USERS : 0;
     if (c->pod->external)
         return prepare_process(p, s, err);
-    int rc = security_filter(c, a, s, &p->plan, err);
+    rc = security_filter(c, a, s, &p->plan, err);
     if (rc == 0)
         rc = security_load_apparmor(c, a, s, err);
     if (rc == 0)
@@ -248,6 +282,8 @@ int prepare_start(struct task *c, struct prepared *ret_p, struct err *err)
     struct arena a CLEANUP_ARENA;
     struct container_spec s;
     int rc = prepare_load(c, &a, &s, err);
+    if (rc == 0 && container_annotation(&s, "dev.keelson.start-error")[0])
+        rc = err_set(err, E_INVALID, "%s", container_annotation(&s, "dev.keelson.start-error"));
     if (rc == 0)
         rc = allocate_fds(ret_p, s.mount_count, err);
     if (rc == 0)

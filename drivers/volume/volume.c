@@ -29,12 +29,12 @@ static int make_dir(int at, const char *name, mode_t mode, int *ret_fd, struct e
     return 0;
 }
 
-/* fsGroup: the group owns it, may write it, and what is made inside belongs to it too. */
+/* fsGroup: the group owns it, and what is made inside belongs to it too. */
 static int give_group(int fd, int64_t group, mode_t mode)
 {
     if (group < 0)
         return fchmod(fd, mode);
-    return fchown(fd, (uid_t)-1, (gid_t)group) < 0 ? -1 : fchmod(fd, mode | 02000 | 0070);
+    return fchown(fd, (uid_t)-1, (gid_t)group) < 0 ? -1 : fchmod(fd, mode | 02000);
 }
 
 static bool is_empty(int dir)

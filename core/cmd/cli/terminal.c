@@ -11,14 +11,6 @@
 
 enum { LINE_MAX_BYTES = 4096, ESCAPED_MAX_BYTES = 1024 * 1024, COLUMN_GAP = 3 };
 
-static uint32_t code_point(const char *p, size_t length)
-{
-    uint32_t point = (unsigned char)p[0] & (length == 1 ? 0x7f : 0xff >> (length + 1));
-    for (size_t i = 1; i < length; i++)
-        point = point << 6 | ((unsigned char)p[i] & 0x3f);
-    return point;
-}
-
 /* C1 controls, line separators, and what changes the direction of text. */
 static bool is_control(uint32_t c)
 {
@@ -30,7 +22,7 @@ void terminal_escape(struct buf *out, struct str text, bool multiline)
 {
     for (size_t at = 0, length; at < text.n; at += length ? length : 1) {
         length = utf8_length(text.p + at, text.n - at);
-        const uint32_t c = length ? code_point(text.p + at, length) : (unsigned char)text.p[at];
+        const uint32_t c = length ? utf8_decode(text.p + at, length) : (unsigned char)text.p[at];
         if (c == '\n' || c == '\t')
             buf_puts(out, c == '\n' ? (multiline ? "\n" : "\\n") : (multiline ? "\t" : "\\t"));
         else if (!length || c < ' ' || c == 0x7f)

@@ -23,6 +23,14 @@ size_t utf8_length(const char *s, size_t n)
     return need;
 }
 
+uint32_t utf8_decode(const char *s, size_t length)
+{
+    uint32_t point = (unsigned char)s[0] & (length == 1 ? 0x7fu : 0x7fu >> length);
+    for (size_t i = 1; i < length; i++)
+        point = point << 6 | ((unsigned char)s[i] & 0x3f);
+    return point;
+}
+
 bool utf8_valid(struct str s)
 {
     for (size_t at = 0; at < s.n;) {

@@ -252,13 +252,12 @@ static void change_user(struct oci_call *call, struct oci_reader *r, struct json
 {
     struct str gid = str_of(oci_option(call, "user")), uid;
     if (str_split(&gid, ':', &uid))
-        json_set_i64(r->a, user, "uid", count_of(r, "--user", uid, INT32_MAX - 1));
+        json_set_i64(r->a, user, "uid", count_of(r, "--user", uid, INT32_MAX));
     if (gid.p)
-        json_set_i64(r->a, user, "gid", count_of(r, "the group of --user", gid, INT32_MAX - 1));
+        json_set_i64(r->a, user, "gid", count_of(r, "the group of --user", gid, INT32_MAX));
     for (const struct json *j = values(call, "additional-gids"); j; j = j->next)
-        json_append(
-            r->a, json_array_at(r->a, user, "additionalGids"),
-            json_new_i64(r->a, count_of(r, "--additional-gids", json_str(j), INT32_MAX - 1)));
+        json_append(r->a, json_array_at(r->a, user, "additionalGids"),
+                    json_new_i64(r->a, count_of(r, "--additional-gids", json_str(j), INT32_MAX)));
 }
 
 /* The container's own process, changed by the options. */

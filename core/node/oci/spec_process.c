@@ -11,14 +11,14 @@ static void read_user(struct oci_reader *r, const struct json *process, struct c
     user->uid = oci_number(r, u, where, "uid", user->name[0] ? -1 : 0);
     user->gid = oci_number(r, u, where, "gid", user->name[0] ? -1 : 0);
     user->umask = oci_number(r, u, where, "umask", -1);
-    if (user->uid < (user->name[0] ? -1 : 0) || user->uid >= INT32_MAX)
-        oci_wrong(r, where, "uid", "between 0 and 2147483646");
-    if (user->gid < (user->name[0] ? -1 : 0) || user->gid >= INT32_MAX)
-        oci_wrong(r, where, "gid", "between 0 and 2147483646");
+    if (user->uid < (user->name[0] ? -1 : 0) || user->uid > INT32_MAX)
+        oci_wrong(r, where, "uid", "between 0 and 2147483647");
+    if (user->gid < (user->name[0] ? -1 : 0) || user->gid > INT32_MAX)
+        oci_wrong(r, where, "gid", "between 0 and 2147483647");
     for (const struct json *j = json_first(groups); out && j; j = j->next) {
         int64_t gid = json_i64(j, -1);
-        if (!json_is(j, JSON_INT) || gid < 0 || gid >= INT32_MAX)
-            oci_wrong(r, where, "additionalGids", "numbers between 0 and 2147483646");
+        if (!json_is(j, JSON_INT) || gid < 0 || gid > INT32_MAX)
+            oci_wrong(r, where, "additionalGids", "numbers between 0 and 2147483647");
         out[user->group_count++] = (uint32_t)gid;
     }
     user->groups = out;

@@ -122,8 +122,8 @@ def racing_targets(g: Guest) -> None:
 def users(g: Guest) -> None:
     """CVE-2024-40635, CVE-2026-46680, CVE-2026-30892, CVE-2023-25173, CVE-2022-29162, CVE-2019-11245."""
     check(outcomes(g, *(container(g, f"u{uid}", "echo is $(id -u)", image=image(g, f"u{uid}", ACCOUNTS, str(uid)))
-                        for uid in (2 ** 31 - 2, 2 ** 32, 2 ** 64))),
-          **{f"u{2 ** 31 - 2}": "is 2147483646", f"u{2 ** 32}": "must be between", f"u{2 ** 64}": "must be between"})
+                        for uid in (2 ** 31 - 1, 2 ** 32, 2 ** 64))),
+          **{f"u{2 ** 31 - 1}": "is 2147483647", f"u{2 ** 32}": "must be between", f"u{2 ** 64}": "must be between"})
     begin(g, container(g, "c", "[ -e /v/again ] && exec sleep 10000; touch /v/again", {"name": "v", "mountPath": "/v"},
                        image=image(g, "named", ACCOUNTS, "1000"), securityContext={"capabilities": {"add": ["NET_ADMIN"]}}), restartPolicy="Always")
     until(lambda: g.get("pod", "confined")["status"]["containerStatuses"][0], lambda c: c["restartCount"] and c["ready"])

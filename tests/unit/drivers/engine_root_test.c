@@ -225,6 +225,23 @@ static void groups_are_those_of_the_image_and_the_pod(void **state)
     f->annotations = "";
 }
 
+static void variables_and_arguments_have_their_exact_bytes(void **state)
+{
+    struct fixture *f = *state;
+    f->annotations = ",\"dev.keelson.bytes.env.1\":\"Sz3/\",\"dev.keelson.bytes.args.2\":\"ZWNobyAkS+Q=\""; /* K=\xff; echo $K\xe4 */
+    expect(f, 'a', ROOT, "", "", "replaced", "\xff\xe4\n");
+    f->annotations = ",\"dev.keelson.start-error\":\"variable N contains a NUL byte\"";
+    assert_int_equal(fixture_create(f, 'b', "\"args\":[\"true\"],\"cwd\":\"/\"", "", "", false), 0);
+    assert_int_equal(fixture_start(f, 'b'), -E_INVALID);
+    assert_non_null(strstr(f->message, "variable N contains a NUL byte"));
+    f->annotations = "";
+}
+
+static void the_highest_ids_of_the_api_can_be_used(void **state)
+{
+    expect(*state, 'a', "\"uid\":2147483647,\"gid\":2147483647,\"additionalGids\":[2147483647]", "", "", "id -u", "2147483647\n");
+}
+
 static void everybody_may_open_the_own_output(void **state)
 {
     struct fixture *f = *state;
@@ -320,6 +337,8 @@ int main(void)
         T(only_the_kernels_own_may_lie_at_proc),
         T(hooks_find_the_root_and_what_nobody_does_is_refused),
         T(groups_are_those_of_the_image_and_the_pod),
+        T(variables_and_arguments_have_their_exact_bytes),
+        T(the_highest_ids_of_the_api_can_be_used),
         T(everybody_may_open_the_own_output),
         T(everybody_may_serve_port_80_and_ping),
         T(settings_of_the_kernel_are_the_pods_own),

@@ -165,15 +165,6 @@ static bool is_blank(uint32_t c)
            c == 0x205f || c == 0x3000;
 }
 
-static uint32_t decode(const char *p, size_t n)
-{
-    unsigned char lead = (unsigned char)*p;
-    uint32_t c = n == 1 ? lead : lead & (0x7fu >> n);
-    for (size_t i = 1; i < n; i++)
-        c = c << 6 | ((unsigned char)p[i] & 0x3f);
-    return c;
-}
-
 static int trim(struct cel_call *call, const struct cel_value *args, unsigned count,
                 struct cel_value *ret)
 {
@@ -182,7 +173,7 @@ static int trim(struct cel_call *call, const struct cel_value *args, unsigned co
     (void)count;
     while (s.n > 0) {
         size_t n = step(s);
-        if (!is_blank(decode(s.p, n)))
+        if (!is_blank(utf8_decode(s.p, n)))
             break;
         s = str_make(s.p + n, s.n - n);
     }
@@ -190,7 +181,7 @@ static int trim(struct cel_call *call, const struct cel_value *args, unsigned co
         size_t at = s.n - 1;
         while (at > 0 && ((unsigned char)s.p[at] & 0xc0) == 0x80)
             at--;
-        if (!is_blank(decode(s.p + at, s.n - at)))
+        if (!is_blank(utf8_decode(s.p + at, s.n - at)))
             break;
         s.n = at;
     }

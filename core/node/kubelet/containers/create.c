@@ -18,6 +18,7 @@
 #include "node/kubelet/resources/resize.h"
 #include "node/kubelet/runtime_check.h"
 #include "node/kubelet/status/events.h"
+#include "node/kubelet/volumes/volumes.h"
 
 enum { AGAIN_MS = 10 * 1000, SOURCES_WAIT_MS = 100, START_ERROR = 128, SPEC_BYTES = 1024 * 1024 };
 
@@ -121,6 +122,7 @@ static void created(void *ctx, const struct runtime_result *r)
     }
     if (r->rc < 0) {
         runtime_check_failed(c->pod);
+        volumes_check_host_paths(c->pod);
         fail(c, r->rc == -E_FORBIDDEN ? "CreateContainerConfigError" : "CreateContainerError", r->message);
         making_free(m);
         return;

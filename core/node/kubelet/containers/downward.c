@@ -4,8 +4,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "kube/cel/regex/unicode.h"
 #include "lib/base/limits.h"
 #include "lib/codec/quantity.h"
+#include "lib/codec/utf8.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/network/network.h"
 #include "node/kubelet/pod.h"
@@ -27,24 +29,25 @@ void downward_done(struct downward *d)
     map_done(&d->containers, NULL);
 }
 
-/* As Go's %q for the text that labels and annotations hold. */
+/* As Go's %q for the text that labels and annotations hold, which is UTF-8. */
 static void put_quoted(struct buf *b, struct str s)
 {
+    const uint32_t invisible = unicode_categories_named(STR("C")) | unicode_categories_named(STR("Z"));
     buf_putc(b, '"');
-    for (size_t i = 0; i < s.n; i++) {
-        unsigned char ch = (unsigned char)s.p[i];
+    for (size_t i = 0, n; i < s.n; i += n) {
+        const size_t length = utf8_length(s.p + i, s.n - i);
+        n = length ? length : 1;
+        const uint32_t ch = utf8_decode(s.p + i, n);
         if (ch == '"' || ch == '\\')
-            buf_printf(b, "\\%c", ch);
-        else if (ch == '\n')
-            buf_puts(b, "\\n");
-        else if (ch == '\t')
-            buf_puts(b, "\\t");
-        else if (ch == '\r')
-            buf_puts(b, "\\r");
+            buf_printf(b, "\\%c", (char)ch);
+        else if (ch >= '\a' && ch <= '\r')
+            buf_printf(b, "\\%c", "abtnvfr"[ch - '\a']);
         else if (ch < 0x20 || ch == 0x7f)
             buf_printf(b, "\\x%02x", ch);
+        else if (ch > 0x7f && unicode_category(ch) & invisible)
+            buf_printf(b, ch > 0xffff ? "\\U%08x" : "\\u%04x", ch);
         else
-            buf_putc(b, (char)ch);
+            buf_append(b, s.p + i, n);
     }
     buf_putc(b, '"');
 }

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "lib/base/limits.h"
+#include "lib/codec/utf8.h"
 #include "node/kubelet/containers/container.h"
 #include "node/kubelet/containers/env.h"
 #include "node/kubelet/context.h"
@@ -55,6 +56,7 @@ static void put_env(struct arena *a, const struct json *image, const struct env 
 {
     struct json *out = json_array_at(a, process, "env");
     struct env all = {0};
+    struct buf text CLEANUP_BUF = {.max_bytes = LIMIT_OBJECT_BYTES};
     env_set(a, &all, STR("PATH"), str_of(default_path));
     if (tty)
         env_set(a, &all, STR("TERM"), STR("xterm"));
@@ -68,8 +70,42 @@ static void put_env(struct arena *a, const struct json *image, const struct env 
         env_set(a, &all, own->pairs[i].name, own->pairs[i].value);
     for (size_t i = 0; i < all.count; i++) {
         const struct env_pair *p = &all.pairs[i];
-        if (p->value.n || !str_is(p->name, "HOME")) /* the runtime sets the user's */
-            json_append(a, out, json_new_cstr(a, arena_printf(a, STR_FMT "=" STR_FMT, STR_ARG(p->name), STR_ARG(p->value))));
+        if (!p->value.n && str_is(p->name, "HOME")) /* the runtime sets the user's */
+            continue;
+        buf_clear(&text);
+        buf_append_str(&text, p->name);
+        buf_putc(&text, '=');
+        buf_append_str(&text, p->value);
+        a->failed |= text.failed;
+        json_append(a, out, json_new_str(a, buf_str(&text)));
+    }
+}
+
+/* What upstream's runtimes find only at the start, so that it is a failed run. */
+static void put_start_error(struct arena *a, struct json *root, const char *message)
+{
+    json_set_cstr(a, json_object_at(a, root, "annotations"), "dev.keelson.start-error", message ? message : "");
+}
+
+/* For the strings of process.args or process.env that are not text. No message has a value, which may be secret. */
+static void put_exact_bytes(struct arena *a, struct json *root, const char *list)
+{
+    unsigned index = 0;
+    for (struct json *j = json_first(json_get(json_get(root, "process"), list)); j; j = j->next, index++) {
+        const struct str bytes = json_str(j);
+        if (str_find_byte(bytes, 0) >= 0) {
+            const char *what = cstr_eq(list, "env") ? arena_printf(a, "variable %.*s", (int)strcspn(bytes.p, "="), bytes.p)
+                                                    : arena_printf(a, "argument %u of the command", index);
+            put_start_error(a, root, arena_printf(a, "%s contains a NUL byte; mount the value as a file", what ? what : ""));
+            j->string = str_of(bytes.p);
+        } else if (!utf8_valid(bytes)) {
+            const char *name = arena_printf(a, "dev.keelson.bytes.%s.%u", list, index);
+            char *coded = arena_alloc(a, base64_encoded_size(bytes.n));
+            if (!name || !coded)
+                return;
+            base64_encode(coded, bytes.p, bytes.n);
+            json_set_cstr(a, json_object_at(a, root, "annotations"), name, coded);
+        }
     }
 }
 
@@ -96,17 +132,21 @@ static int put_process(struct step *s, const struct json *container, const struc
 {
     struct arena *a = s->a;
     struct json *process = json_object_at(a, root, "process");
-    const char *cwd = json_path_cstr(container, "workingDir");
+    struct str cwd = json_path_str(container, "workingDir");
     bool tty = json_path_bool(container, "tty", false);
     int rc = put_args(a, container, image, env, process, err);
     if (rc == 0)
         rc = security_user(s, container, image, process, err);
     if (rc < 0)
         return rc;
-    if (!cwd[0])
-        cwd = json_path_cstr(image, "config.WorkingDir");
+    if (!cwd.n)
+        cwd = json_path_str(image, "config.WorkingDir");
+    if (cwd.n && (cwd.p[0] != '/' || str_find_byte(cwd, 0) >= 0)) {
+        put_start_error(a, root, arena_printf(a, "the working directory %.200s must be an absolute path without NUL", cwd.p));
+        cwd.n = 0;
+    }
     json_set_bool(a, process, "terminal", tty);
-    json_set_cstr(a, process, "cwd", cwd[0] ? cwd : "/");
+    json_set_cstr(a, process, "cwd", cwd.n ? cwd.p : "/");
     put_env(a, image, env, sandbox_hostname(s), tty, process);
     security_capabilities(a, container, process);
     put_rlimits(a, process);
@@ -205,6 +245,8 @@ int spec_build(struct step *s, struct container *c, const struct json *image, st
         rc = plugins_edit(s, c, root, err);
     if (rc < 0)
         return rc;
+    put_exact_bytes(a, root, "args");
+    put_exact_bytes(a, root, "env");
     buf_init(&text, LIMIT_OBJECT_BYTES);
     json_write(&text, root);
     *ret_text = arena_str(a, buf_str(&text));

@@ -13,6 +13,9 @@
  *   - the annotation "dev.keelson.groups" = "Strict" leaves out the groups that the image's
  *     /etc/group names for the user; "dev.keelson.target" is the id of the container whose PID
  *     namespace is joined.
+ *   - JSON holds only text. The annotations "dev.keelson.bytes.args.<index>" and
+ *     "dev.keelson.bytes.env.<index>" have the exact bytes of any other string, in base64.
+ *   - with the annotation "dev.keelson.start-error", the start fails with that message.
  *   - mounts of type "bind" have the sources that port/runtime.h names.
  */
 #ifndef NODE_CONTAINERS_SPEC_H

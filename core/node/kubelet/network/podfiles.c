@@ -8,7 +8,7 @@
 #include "lib/base/limits.h"
 #include "lib/base/map.h"
 
-enum { MOST_NAMESERVERS = 3, MOST_SEARCHES = 32 };
+enum { MOST_NAMESERVERS = 3, MOST_SEARCHES = 32, SEARCH_BYTES = 2048 };
 
 /* The files of a Linux host; the appliance has nothing to add. The caller frees *ret_config. */
 static void load_host_files(struct pod *p, struct resolve_config *ret_config)
@@ -44,6 +44,12 @@ void podfiles_hosts(struct step *s, const char *hostname, struct buf *out)
     const struct net_addr *addrs = network_pod_ips(p).at;
     size_t count = network_pod_ips(p).count;
     const char *subdomain = json_path_str(s->spec, "hostnameOverride").n ? "" : json_path_cstr(s->spec, "subdomain");
+    struct str name = str_of(hostname), domain = STR("");
+    if (subdomain[0] && !network_is_host(p))
+        domain = str_of(arena_printf(s->a, ".%s.%s.svc.%s", subdomain, p->namespace, o->cluster_domain));
+    if (json_path_bool(s->spec, "setHostnameAsFQDN", false) && str_ends(name, domain))
+        name.n -= domain.n;
+    out->failed |= s->a->failed;
     char ip[NET_ADDR_TEXT];
     buf_puts(out, network_is_host(p) ? "# Kubernetes-managed hosts file (host network).\n" : "# Kubernetes-managed hosts file.\n");
     if (network_is_host(p))
@@ -56,21 +62,18 @@ void podfiles_hosts(struct step *s, const char *hostname, struct buf *out)
                   "fe00::2\tip6-allrouters\n");
     for (size_t i = 0; i < count; i++) {
         buf_puts(out, net_addr_format(&addrs[i], false, ip));
-        if (subdomain[0] && !network_is_host(p) && !strchr(hostname, '.'))
-            buf_printf(out, "\t%s.%s.%s.svc.%s", hostname, subdomain, p->namespace, o->cluster_domain);
-        buf_printf(out, "\t%s", hostname);
-        if (subdomain[0] && !network_is_host(p) && json_path_bool(s->spec, "setHostnameAsFQDN", false))
-            buf_printf(out, "\t%.*s", (int)strcspn(hostname, "."), hostname);
-        buf_putc(out, '\n');
+        if (domain.n)
+            buf_printf(out, "\t" STR_FMT STR_FMT, STR_ARG(name), STR_ARG(domain));
+        buf_printf(out, "\t" STR_FMT "\n", STR_ARG(name));
     }
     const struct json *aliases = json_get(s->spec, "hostAliases");
     if (json_count(aliases) == 0)
         return;
     buf_puts(out, "\n# Entries added by HostAliases.\n");
     for (struct json *alias = json_first(aliases); alias; alias = alias->next) {
-        buf_puts(out, json_path_cstr(alias, "ip"));
-        for (struct json *name = json_first(json_get(alias, "hostnames")); name; name = name->next)
-            buf_printf(out, "\t" STR_FMT, STR_ARG(json_str(name)));
+        buf_printf(out, "%s\t", json_path_cstr(alias, "ip"));
+        for (struct json *j = json_first(json_get(alias, "hostnames")); j; j = j->next)
+            buf_printf(out, "%s%s", json_cstr(j), j->next ? "\t" : "");
         buf_putc(out, '\n');
     }
 }
@@ -219,6 +222,19 @@ static void report_omitted(struct pod *p, const char *what, const struct str *li
                count, what, STR_ARG(list[count - 1]));
 }
 
+static void shorten_searches(struct pod *p, struct resolv *r)
+{
+    size_t count = 0;
+    for (size_t bytes = 0; count < r->search_count && bytes + r->searches[count].n <= SEARCH_BYTES; count++)
+        bytes += r->searches[count].n + 1;
+    if (count < r->search_count)
+        events_pod(p, NULL, "Warning", "DNSConfigForming",
+                   "resolv.conf holds at most %d bytes of search domains, so those from " STR_FMT " on are omitted; "
+                   "configure fewer for the pod or the node, or use dnsPolicy None",
+                   SEARCH_BYTES, STR_ARG(r->searches[count]));
+    r->search_count = count;
+}
+
 static void put_line(struct buf *out, const char *word, const struct str *list, size_t count)
 {
     if (count == 0)
@@ -250,6 +266,7 @@ void podfiles_resolv_conf(struct step *s, struct buf *out)
         report_omitted(s->pod, "nameservers", r.servers, r.server_count);
     if (r.searches_omitted)
         report_omitted(s->pod, "search domains", r.searches, r.search_count);
+    shorten_searches(s->pod, &r);
     put_line(out, "search", r.searches, r.search_count);
     for (size_t i = 0; i < r.server_count; i++)
         put_line(out, "nameserver", &r.servers[i], 1);

@@ -13,6 +13,7 @@
 #include "node/kubelet/sandbox.h"
 #include "node/kubelet/status/cloud.h"
 #include "node/kubelet/status/status_int.h"
+#include "node/kubelet/volumes/volumes.h"
 
 enum { GATES_MESSAGE_BYTES = 4096 };
 
@@ -209,7 +210,8 @@ static void put_conditions(struct step *s, struct json *status, const char *phas
 {
     const struct verdict yes = {true, "", ""}, no = {false, "", ""};
     struct verdict containers = containers_ready(s, phase);
-    put_condition(s, status, CONDITION_READY_TO_START, sandbox_is_running(s->pod) ? yes : no);
+    const bool lacks_volume = !pod_any_running(s->pod) && volumes_any_failed(s->pod);
+    put_condition(s, status, CONDITION_READY_TO_START, sandbox_is_running(s->pod) && !lacks_volume ? yes : no);
     put_condition(s, status, CONDITION_INITIALIZED, initialized(s));
     put_condition(s, status, CONDITION_READY, ready(s, containers));
     put_condition(s, status, CONDITION_CONTAINERS_READY, containers);

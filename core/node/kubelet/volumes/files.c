@@ -10,11 +10,37 @@
 enum { DEFAULT_MODE = 0644, POD_FILES_BYTES = LIMIT_RECONCILE_ARENA, VOLUME_BYTES = 24 * 1024 * 1024 };
 enum { REQUESTED_BYTES = 256 * 1024 * 1024 }; /* the kubelet hashes all files in one iteration of its loop */
 
-static int add(struct arena *a, struct file_list *l, const char *path, struct str content, int64_t mode)
+static int clean_path(struct arena *a, struct str path, const char **ret_path, struct err *err)
 {
+    struct str rest = path, part;
+    bool bad = path.p[0] == '/' || str_find_byte(path, 0) >= 0;
+    while (str_split(&rest, '/', &part))
+        bad |= str_is(part, "..");
+    const char *clean = volumes_clean_path(a, path.p) + 1;
+    if (a->failed)
+        return err_set(err, E_NOMEM, "out of memory");
+    if (bad || !clean[0])
+        return err_set(err, E_INVALID, "path %s must name a file, and be relative and without \"..\" or NUL", path.p);
+    *ret_path = clean;
+    return 0;
+}
+
+/* A later file replaces an earlier one with the same path. */
+static int add(struct arena *a, struct file_list *l, struct str path, struct str content, int64_t mode, uint32_t uid,
+               struct err *err)
+{
+    struct runtime_file file = {.content = content, .mode = (uint32_t)mode & 0777, .uid = uid};
+    const int rc = clean_path(a, path, &file.path, err);
+    if (rc < 0)
+        return rc;
     l->bytes += content.n;
     if ((l->from->bytes += content.n) > l->from->max_bytes || l->bytes > VOLUME_BYTES)
         return -E_LIMIT;
+    const uintptr_t earlier = (uintptr_t)map_get(&l->positions, str_of(file.path));
+    if (earlier) {
+        l->files[earlier - 1] = file;
+        return 0;
+    }
     if (l->count == l->room) {
         size_t room = l->room ? l->room * 2 : 16;
         struct runtime_file *more = arena_alloc(a, room * sizeof *more);
@@ -25,17 +51,8 @@ static int add(struct arena *a, struct file_list *l, const char *path, struct st
         l->files = more;
         l->room = room;
     }
-    l->files[l->count++] = (struct runtime_file){path, content, (uint32_t)mode & 0777, 0};
-    return 0;
-}
-
-static int check_path(const char *path, struct err *err)
-{
-    struct str rest = str_of(path), part;
-    bool bad = path[0] == '/' || !path[0];
-    while (str_split(&rest, '/', &part))
-        bad |= str_is(part, "..");
-    return bad ? err_set(err, E_INVALID, "path %s must be relative and without \"..\"", path) : 0;
+    l->files[l->count++] = file;
+    return map_set(&l->positions, str_of(file.path), (void *)(uintptr_t)l->count, NULL);
 }
 
 /* ---- ConfigMaps and Secrets ---- */
@@ -48,19 +65,19 @@ struct keyed { /* what a configMap or secret source says */
     int64_t mode;
 };
 
-static int add_decoded(struct step *s, struct file_list *l, const char *path, const struct json *value,
+static int add_decoded(struct step *s, struct file_list *l, struct str path, const struct json *value,
                        bool base64, int64_t mode, struct err *err)
 {
     struct str text = json_str(value);
     if (!base64)
-        return add(s->a, l, path, text, mode);
+        return add(s->a, l, path, text, mode, 0, err);
     char *raw = arena_alloc(s->a, text.n / 4 * 3 + 4);
     size_t n = 0;
     if (!raw)
         return err_set(err, E_NOMEM, "out of memory");
     int rc = base64_decode(raw, &n, text);
     return rc < 0 ? err_set(err, -rc, "key %s: not base64", value->key.p)
-                  : add(s->a, l, path, str_make(raw, n), mode);
+                  : add(s->a, l, path, str_make(raw, n), mode, 0, err);
 }
 
 static int add_items(struct step *s, const struct keyed *k, struct source_data *source,
@@ -69,7 +86,6 @@ static int add_items(struct step *s, const struct keyed *k, struct source_data *
     int rc = 0;
     for (struct json *i = json_first(k->items); i && rc == 0; i = i->next) {
         struct str key = json_path_str(i, "key");
-        const char *path = json_path_cstr(i, "path");
         const struct json *text = json_index_get(&source->data, key),
                           *bytes = json_index_get(&source->binary_data, key);
         if (!text && !bytes) {
@@ -78,10 +94,8 @@ static int add_items(struct step *s, const struct keyed *k, struct source_data *
                                k->kind == SOURCE_CONFIG_MAP ? "config" : "secret", STR_ARG(key));
             continue;
         }
-        rc = check_path(path, err);
-        if (rc == 0)
-            rc = add_decoded(s, l, path, text ? text : bytes, !text || k->kind == SOURCE_SECRET,
-                             json_path_i64(i, "mode", k->mode), err);
+        rc = add_decoded(s, l, json_path_str(i, "path"), text ? text : bytes, !text || k->kind == SOURCE_SECRET,
+                         json_path_i64(i, "mode", k->mode), err);
     }
     return rc;
 }
@@ -91,9 +105,9 @@ static int add_all(struct step *s, const struct keyed *k, const struct json *dat
 {
     int rc = 0;
     for (struct json *m = json_first(data); m && rc == 0; m = m->next)
-        rc = add_decoded(s, l, m->key.p, m, k->kind == SOURCE_SECRET, k->mode, err);
+        rc = add_decoded(s, l, m->key, m, k->kind == SOURCE_SECRET, k->mode, err);
     for (struct json *m = json_first(binary); m && rc == 0; m = m->next)
-        rc = add_decoded(s, l, m->key.p, m, true, k->mode, err);
+        rc = add_decoded(s, l, m->key, m, true, k->mode, err);
     return rc;
 }
 
@@ -118,16 +132,14 @@ static int add_downward(struct step *s, const struct json *items, int64_t mode, 
     struct downward *pod = &l->from->references.pod;
     int rc = 0;
     for (struct json *i = json_first(items); i && rc == 0; i = i->next) {
-        const char *path = json_path_cstr(i, "path");
         const struct json *field = json_get(i, "fieldRef"), *resource = json_get(i, "resourceFieldRef");
         struct str text = {"", 0};
-        rc = check_path(path, err);
-        if (rc == 0 && field)
+        if (field)
             rc = downward_field(pod, json_path_cstr(field, "fieldPath"), &text, err);
-        else if (rc == 0 && resource)
+        else if (resource)
             rc = downward_resource(pod, resource, NULL, &text, err);
         if (rc == 0)
-            rc = add(s->a, l, path, text, json_path_i64(i, "mode", mode));
+            rc = add(s->a, l, json_path_str(i, "path"), text, json_path_i64(i, "mode", mode), 0, err);
     }
     return rc;
 }
@@ -143,18 +155,13 @@ static struct keyed keyed_of(const struct json *source, enum source_kind kind, c
 }
 
 /* For the pod's user alone, where there is one, or for its group. */
-static int add_private(struct step *s, struct file_list *l, const char *path, struct str content, int64_t mode,
+static int add_private(struct step *s, struct file_list *l, struct str path, struct str content, int64_t mode,
                        struct err *err)
 {
     int64_t user = l->from->user;
     if (user >= 0 || !json_absent(json_path(s->spec, "securityContext.fsGroup")))
         mode = 0600;
-    int rc = check_path(path, err);
-    if (rc == 0)
-        rc = add(s->a, l, path, content, mode);
-    if (rc == 0 && user > 0)
-        l->files[l->count - 1].uid = (uint32_t)user;
-    return rc;
+    return add(s->a, l, path, content, mode, user > 0 ? (uint32_t)user : 0, err);
 }
 
 static int add_certificate(struct step *s, struct volume *v, size_t place, const struct json *source, int64_t mode,
@@ -166,7 +173,7 @@ static int add_certificate(struct step *s, struct volume *v, size_t place, const
     const struct str contents[] = {c.bundle, c.key, c.chain};
     for (size_t i = 0; rc == 0 && i < sizeof paths / sizeof paths[0]; i++)
         if (json_path_str(source, paths[i]).n)
-            rc = add_private(s, l, json_path_cstr(source, paths[i]), contents[i], mode, err);
+            rc = add_private(s, l, json_path_str(source, paths[i]), contents[i], mode, err);
     return rc;
 }
 
@@ -194,7 +201,7 @@ static int add_projected(struct step *s, struct volume *v, size_t place, const s
         rc = trust_bundle_get(s, one, &text, err);
     else
         return json_count(source) ? err_set(err, E_UNSUPPORTED, "a projected source of this kind is not supported") : 0;
-    return rc < 0 ? rc : add_private(s, l, json_path_cstr(one, "path"), text, mode, err);
+    return rc < 0 ? rc : add_private(s, l, json_path_str(one, "path"), text, mode, err);
 }
 
 /* Every source is asked for, whatever becomes of the others; the first real failure is the one told. */
@@ -248,6 +255,7 @@ int files_collect(struct file_sources *from, struct volume *v, const struct json
     } else {
         rc = add_sources(s, v, json_get(volume, "projected"), &l, err);
     }
+    map_done(&l.positions, NULL);
     if (from->bytes > from->max_bytes)
         return err_set(err, E_LIMIT,
                        "the files of the pod's volumes exceed %zu MiB together; mount fewer keys%s",

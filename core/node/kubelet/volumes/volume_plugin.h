@@ -49,7 +49,8 @@ struct volume {
 };
 
 struct pod_volumes {
-    bool stale; /* something that they are made of has changed */
+    bool stale;            /* something that they are made of has changed */
+    bool check_host_paths; /* again, although they are ready */
     bool use_trust_bundles;
     bool torn_down;
     int64_t paused_until_ms;  /* see volumes_paused_since; 0: never */

@@ -310,14 +310,14 @@ static void set_up(struct step *s, struct file_sources *from, struct volume *v,
         set_files(s, from, v, volume);
     } else if (json_get(volume, "emptyDir") && !(volume_is_ready(v) && v->applied)) {
         set_empty_dir(s, v, volume); /* also if it was found in use: release 0.1.0 did not show it */
+    } else if ((source = json_get(volume, "hostPath")) && (!volume_is_ready(v) || s->pod->volumes->check_host_paths)) {
+        check_host_path(s, v, source);
     } else if (volume_is_ready(v)) {
         return;
     } else if (volumes_is_claim(volume)) {
         claims_set_up(s, v, volume);
     } else if (volume_plugin_find(volume)) {
         volume_plugin_set_up(s, v, volume, NULL, NULL);
-    } else if ((source = json_get(volume, "hostPath"))) {
-        check_host_path(s, v, source);
     } else if ((source = json_get(volume, "image"))) {
         image_volume_set_up(s, v, source);
     } else {
@@ -398,6 +398,7 @@ bool volumes_work(struct step *s)
         ready &= volume_is_ready(v);
     }
     references_done(&from.references);
+    p->volumes->check_host_paths = false;
     return ready && !volume_copies_hold_back(p);
 }
 
@@ -413,6 +414,20 @@ bool volumes_are_current(struct pod *p)
             return false;
     }
     return true;
+}
+
+void volumes_check_host_paths(struct pod *p)
+{
+    p->volumes->check_host_paths = true;
+    volumes_changed(p);
+}
+
+bool volumes_any_failed(const struct pod *p)
+{
+    for (const struct volume *v = p->volumes->at; v < p->volumes->at + p->volumes->count; v++)
+        if (v->failure && v->used && !volume_is_ready(v))
+            return true;
+    return false;
 }
 
 void volumes_set_paused(struct pod *p, bool paused)

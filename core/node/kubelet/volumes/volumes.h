@@ -16,6 +16,10 @@ void volumes_free(struct pod *p);
 bool volumes_work(struct step *s);
 /* No change is still to be written to a volume, unless that has failed. Else the pod is woken. */
 bool volumes_are_current(struct pod *p);
+/* Checks their types again, which creates a FileOrCreate that has been removed. */
+void volumes_check_host_paths(struct pod *p);
+/* A volume that a container needs could not be set up. */
+bool volumes_any_failed(const struct pod *p);
 void volumes_retry_images(struct pod *p); /* ends the back-off of its image volumes */
 /* Something that they are made of has changed. The pod is woken: at once, or, if it has many such
  * inputs, after a delay that gathers their changes, because each sync reads all of them. */

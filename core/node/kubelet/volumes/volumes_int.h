@@ -33,6 +33,7 @@ struct file_list {
     struct file_sources *from;
     struct runtime_file *files; /* in the step's arena */
     size_t count, room, bytes;
+    struct map positions; /* while it is collected: by path, an index of files plus one */
 };
 /* -E_AGAIN: something is still being fetched. */
 int files_collect(struct file_sources *from, struct volume *v, const struct json *source,

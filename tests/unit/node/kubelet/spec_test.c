@@ -504,6 +504,68 @@ static void labels_reach_a_downward_volume(void **state)
     assert_string_equal(w.rt.files, "labels=app=\"p1\":644;");
 }
 
+static void annotations_are_quoted_as_go_does(void **state)
+{
+    (void)state;
+    api_put(&w, "pods", "default", "p1",
+            "{\"metadata\":{\"name\":\"p1\",\"namespace\":\"default\",\"uid\":\"u1\",\"annotations\":{\"a\":"
+            "\"\\u0007\\u000b\\u001b \\u00a0\\u00e4\\ufeff\\udb40\\udc01\"}},\"spec\":{\"nodeName\":\"n1\","
+            "\"volumes\":[{\"name\":\"d\",\"downwardAPI\":{\"items\":[{\"path\":\"all\",\"fieldRef\":{\"fieldPath\":\"metadata.annotations\"}}]}}],"
+            "\"containers\":[{\"name\":\"app\",\"image\":\"i\"}]}}");
+    world_run(&w, 3000);
+    assert_string_equal(w.rt.files, "all=a=\"\\a\\v\\x1b \\u00a0\xc3\xa4\\ufeff\\U000e0001\":644;");
+}
+
+static void paths_are_cleaned_and_the_last_file_of_a_path_wins(void **state)
+{
+    (void)state;
+    api_put(&w, "configmaps", "default", "cm", "{\"metadata\":{\"name\":\"cm\",\"namespace\":\"default\"},\"data\":{\"a\":\"1\",\"b\":\"2\"}}");
+    assert_non_null(spec_of("\"volumes\":[{\"name\":\"p\",\"projected\":{\"sources\":[{\"configMap\":{\"name\":\"cm\"}},"
+                            "{\"configMap\":{\"name\":\"cm\",\"items\":[{\"key\":\"b\",\"path\":\"./a\",\"mode\":0},{\"key\":\"a\",\"path\":\"d//e/\"}]}},"
+                            "{\"downwardAPI\":{\"items\":[{\"path\":\"d/./e\",\"fieldRef\":{\"fieldPath\":\"metadata.name\"}}]}}]}}]", ""));
+    assert_string_equal(w.rt.files, "a=2:0;b=2:644;d/e=p1:644;");
+}
+
+static void a_path_with_a_nul_keeps_the_pod_from_being_ready_to_start(void **state)
+{
+    (void)state;
+    assert_null(spec_of("\"volumes\":[{\"name\":\"d\",\"downwardAPI\":{\"items\":[{\"path\":\"a\\u0000b\",\"fieldRef\":{\"fieldPath\":\"metadata.name\"}}]}}]",
+                        "\"volumeMounts\":[{\"name\":\"d\",\"mountPath\":\"/d\"}]"));
+    assert_string_equal(STATUS("p1", "conditions.0.type"), "PodReadyToStartContainers");
+    assert_string_equal(STATUS("p1", "conditions.0.status"), "False");
+}
+
+static void bytes_that_are_not_text_reach_the_runtime(void **state)
+{
+    (void)state;
+    api_put(&w, "secrets", "default", "s", "{\"metadata\":{\"name\":\"s\",\"namespace\":\"default\"},\"data\":{\"K\":\"/w==\",\"N\":\"YQBi\"}}");
+    const struct json *s = spec_of("", "\"envFrom\":[{\"secretRef\":{\"name\":\"s\"}}],\"args\":[\"$(K)\"]");
+    const struct json *notes = json_get(s, "annotations");
+    const unsigned count = json_count(json_path(s, "process.env"));
+    assert_string_equal(json_cstr(json_get(notes, "dev.keelson.bytes.args.1")), "/w==");
+    assert_string_equal(json_cstr(json_get(notes, arena_printf(&a, "dev.keelson.bytes.env.%u", count - 2))), "Sz3/");
+    assert_string_equal(json_cstr(json_get(notes, "dev.keelson.start-error")), "variable N contains a NUL byte; mount the value as a file");
+    assert_true(has_env(s, "N=a"));
+}
+
+static void a_relative_working_directory_fails_the_start(void **state)
+{
+    (void)state;
+    const struct json *s = spec_of("", "\"workingDir\":\"srv\"");
+    assert_string_equal(json_path_cstr(s, "process.cwd"), "/");
+    assert_non_null(json_get(json_get(s, "annotations"), "dev.keelson.start-error"));
+}
+
+static void a_name_with_a_dot_gets_its_subdomain(void **state)
+{
+    (void)state;
+    api_put_pod(&w, "a.b", "\"subdomain\":\"s\",\"containers\":[{\"name\":\"one\",\"image\":\"i\"}]");
+    api_put_pod(&w, "c.d", "\"subdomain\":\"s\",\"setHostnameAsFQDN\":true,\"containers\":[{\"name\":\"two\",\"image\":\"i\"}]");
+    world_run(&w, 3000);
+    assert_int_equal(rt_count(&w, "\ta.b.s.default.svc.cluster.local\ta.b\n"), 1);
+    assert_int_equal(rt_count(&w, "\tc.d.s.default.svc.cluster.local\tc.d\n"), 1);
+}
+
 static void pull_secrets_are_found_by_registry(void **state)
 {
     (void)state;
@@ -558,6 +620,24 @@ static void omitted_nameservers_and_search_domains_are_reported(void **state)
                              "\"searches\":[%s]}", searches), "");
     assert_true(api_has_event(&w, "DNSConfigForming", "at most 3 nameservers, so those after 192.0.2.2 are omitted"));
     assert_true(api_has_event(&w, "DNSConfigForming", "at most 32 search domains"));
+}
+
+static void the_search_line_has_a_limit(void **state)
+{
+    const char *searches = "\"first\"";
+    (void)state;
+    for (int i = 0; i < 8; i++)
+        searches = arena_printf(&a, "%s,\"%0253d\"", searches, i);
+    spec_of(arena_printf(&a, "\"dnsConfig\":{\"searches\":[%s]}", searches), "");
+    assert_true(api_has_event(&w, "DNSConfigForming", "at most 2048 bytes of search domains"));
+}
+
+static void a_host_file_is_created_again_if_a_container_lacks_it(void **state)
+{
+    (void)state;
+    w.rt.create_error = "mount source: No such file or directory";
+    spec_of("\"volumes\":[{\"name\":\"h\",\"hostPath\":{\"path\":\"/f\",\"type\":\"FileOrCreate\"}}]", "");
+    assert_int_equal(rt_count(&w, "host_path /f FileOrCreate"), 2);
 }
 
 static void pods_of_the_machines_network_know_its_names(void **state)
@@ -677,6 +757,14 @@ int main(void)
         T(projected_volumes_hold_token_certificate_and_namespace),
         T(a_token_is_for_the_user_of_the_pod),
         T(labels_reach_a_downward_volume),
+        T(annotations_are_quoted_as_go_does),
+        T(paths_are_cleaned_and_the_last_file_of_a_path_wins),
+        T(a_path_with_a_nul_keeps_the_pod_from_being_ready_to_start),
+        T(bytes_that_are_not_text_reach_the_runtime),
+        T(a_relative_working_directory_fails_the_start),
+        T(a_name_with_a_dot_gets_its_subdomain),
+        T(the_search_line_has_a_limit),
+        T(a_host_file_is_created_again_if_a_container_lacks_it),
         T(pull_secrets_are_found_by_registry),
         T(an_overridden_hostname_has_no_subdomain),
         T(dns_config_and_host_aliases_are_written),
