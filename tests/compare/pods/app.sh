@@ -14,6 +14,8 @@ fi
 
 finish() {
     [ -z "$MESSAGE_BYTES" ] || seq 9999 | head -c "$MESSAGE_BYTES" >"$MESSAGE_PATH"
+    # shellcheck disable=SC2059
+    [ -z "$MESSAGE" ] || printf "$MESSAGE" >"$MESSAGE_PATH"
     note exit
     exit "$1"
 }

@@ -2,7 +2,8 @@
 
 A case has `spec` (fields of the pod), `containers`, and `end`: how the pod is terminated once it has settled.
 A container has `spec`, `image` (its configuration), `mounts`, `handlers` (the types of its hooks and probes),
-`logs` (a query), `exec`, and in `app` the variables of app.sh:
+`logs` (a query), `exec`, `private` (its image needs a login), `request` (fields of its HTTP handlers; @ stands for their
+own path), and in `app` the variables of app.sh:
 
     KIND           init or sidecar; otherwise it is a regular container
     FAILURE        what ends its first run: exit, or the name of the handler that fails
@@ -10,6 +11,7 @@ A container has `spec`, `image` (its configuration), `mounts`, `handlers` (the t
     ON_SIGNAL      ignore, or slow; otherwise it exits at once, with SIGNAL_CODE
     OUTPUT         what it logs
     MESSAGE_BYTES  the size of its termination message
+    MESSAGE        that message, as a format of printf
     VIEW           it runs view.sh
 """
 
@@ -110,7 +112,3 @@ class Generator(random.Random):
         spec["securityContext"] = self.some(0.2, runAsUser=[1001, 7000], fsGroup=[3000], supplementalGroups=[[2000, 9]],
                                             runAsNonRoot=[True, False])
         return {"containers": [c], "spec": spec, "end": "exit"}
-
-
-def generate(seed: int) -> Case:
-    return Generator(seed).lifecycle() if seed % 2 else Generator(seed).environment()

@@ -1,24 +1,40 @@
 """The pod of a case on one node: its manifest, and the actions that drive it."""
 
 import itertools
+import json
 import os
+import posixpath
 import time
+from pathlib import Path
 
 from api_client import Object
-from bed import ADDRESS, Bed
+from bed import ADDRESS, NODES, Bed
 from cases import LONG_GRACE, Case
+from surroundings import Surroundings
+from untidy import HOST, POD, REGISTRY, ROOT
 
 HOOKS = "postStart", "preStop"
+STEP_VOLUME = {"name": "step", "downwardAPI": {"items": [{"path": "step", "fieldRef": {"fieldPath": "metadata.annotations['step']"}}]}}
+PEER_NAME_BYTES = 200  # it cannot name the log directory of a pod with a longer one
 numbers = itertools.count(10000)
 
 
 class Twin:
     def __init__(self, bed: Bed, case: Case, node: str) -> None:
-        self.bed, self.case, self.node, self.name = bed, case, node, f"pod{next(numbers)}"
+        self.bed, self.node, self.name = bed, node, f"pod{next(numbers)}"
+        self.directory = bed.directory / self.name
+        text = json.dumps(case).replace(POD, self.name).replace(HOST, f"{self.directory}/host").replace(REGISTRY, bed.registry.host)
+        self.case = case = json.loads(text)
+        self.pod = self.name + case.get("name", "")
+        if node != NODES[0]:
+            self.pod = self.pod[:PEER_NAME_BYTES]
+        self.surroundings = Surroundings(bed.api, self.name, self.directory / "host", node != NODES[0])
+        self.process: Path | None = None  # in /proc
+        self.step = ""  # as its annotation says
         self.containers: dict[str, Case] = {f"c{i}": {"app": {}, "spec": {}, "handlers": {}, "image": {}, **c}
                                             for i, c in enumerate(case.get("containers", []))}
         self.grace = case.get("spec", {}).get("terminationGracePeriodSeconds", LONG_GRACE)
-        self.directory = bed.directory / self.name
+        self.volume_kinds: dict[str, str] = {}  # by the path of the first container's mount
         self.failed: set[str] = set()
         self.releases: dict[str, int] = {}
 
@@ -48,7 +64,9 @@ class Twin:
         return False
 
     def _handler(self, name: str, handler: str, kind: str) -> Object:
-        http = {"httpGet": {"host": ADDRESS, "port": self.bed.port, "path": f"/{self.name}/{name}/{handler}"}}
+        request = self.containers[name].get("request", {})
+        path = request.get("path", "/@").replace("@", f"{self.name}/{name}/{handler}", 1)
+        http = {"httpGet": {"host": ADDRESS, "port": self.bed.port, **request, "path": path}}
         kinds: dict[str, Object] = {
             "http": http, "hang": http, "exec": {"exec": {"command": ["/bin/app", "handler", handler]}},
             "sleep": {"sleep": {"seconds": min(1, self.grace)}},
@@ -65,7 +83,11 @@ class Twin:
         spec: Object = {
             "name": name, "image": self.bed.image({"Cmd": ["app"], **c["image"]}), **c["spec"],
             "env": [*({"name": k, "value": str(v)} for k, v in variables.items()), *c["spec"].get("env", [])],
-            "volumeMounts": [{"name": "out", "mountPath": "/out"}]}
+            "volumeMounts": [{"name": "out", "mountPath": "/out"}, *c["spec"].get("volumeMounts", [])]}
+        if "create" in self.case:
+            spec["volumeMounts"].append({"name": "step", "mountPath": f"{ROOT}/step"})
+        if c.get("private"):
+            spec |= {"image": self.bed.image({}, "private/app"), "imagePullPolicy": "Always"}
         if name in self.of_kind("sidecar"):
             spec["restartPolicy"] = "Always"
         for handler, kind in c["handlers"].items():
@@ -77,8 +99,9 @@ class Twin:
 
     def manifest(self) -> Object:
         """The finalizer keeps the status of a deleted pod."""
-        volumes = [{"name": "out", "hostPath": {"path": str(self.directory)}}]
-        return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": self.name, "finalizers": ["example.com/compare"]}, "spec": {
+        volumes = [{"name": "out", "hostPath": {"path": str(self.directory)}}, *self.case.get("volumes", []), *[STEP_VOLUME] * ("create" in self.case)]
+        metadata = {"name": self.pod, "finalizers": ["example.com/compare"], **self.case.get("metadata", {})}
+        return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {
             "nodeName": self.node, "restartPolicy": "Never", "automountServiceAccountToken": False, "volumes": volumes,
             "terminationGracePeriodSeconds": self.grace, **self.case.get("spec", {}),
             "initContainers": [self._container(name, volumes) for name in self.containers if name not in self.of_kind("")],
@@ -93,7 +116,11 @@ class Twin:
         for path in self.directory, *self.directory.iterdir():
             path.chmod(0o777)
         self.bed.handlers[self.name] = self._respond
-        self.bed.api.create(self.manifest())
+        self.surroundings.enter(self.case.get("create", {}))
+        spec = self.bed.api.create(self.manifest())["spec"]
+        kinds = {volume.pop("name"): next(iter(volume)) for volume in spec["volumes"]}
+        self.volume_kinds = {posixpath.normpath("/" + mount["mountPath"].lstrip("/")): kinds[mount["name"]]
+                             for mount in spec["containers"][0]["volumeMounts"]}
         return self
 
     def act(self, action: str) -> None:
@@ -101,19 +128,23 @@ class Twin:
         self.note(f"pod {action}")
         if action == "changeImage":
             image = self.bed.image({"Cmd": ["app", "changed"]})
-            api.patch("pod", self.name, {"spec": {"containers": [{"name": first, "image": image}]}}, type="strategic")
-        elif action == "exit":
+            api.patch("pod", self.pod, {"spec": {"containers": [{"name": first, "image": image}]}}, type="strategic")
+        elif action == "change":
+            self.step, metadata = action, self.case[action].get("metadata", {})
+            api.patch("pod", self.pod, {"metadata": {**metadata, "annotations": {**metadata.get("annotations", {}), "step": self.step}}})
+        elif action in ("exit", "restart"):
             for name in self.of_kind(""):
                 os.write(self.releases[name], b"\n")
         else:
             (self.directory / "ending").touch()
             if action == "deadline":
-                api.patch("pod", self.name, {"spec": {"activeDeadlineSeconds": 1}})
+                api.patch("pod", self.pod, {"spec": {"activeDeadlineSeconds": 1}})
             else:
-                api.delete("pod", self.name, wait=False)
+                api.delete("pod", self.pod, wait=False)
 
     def __exit__(self, *_: object) -> None:
-        self.bed.api.delete("pod", self.name, wait=False, gracePeriodSeconds=1)
-        self.bed.api.patch("pod", self.name, {"metadata": {"finalizers": None}})
+        self.bed.api.delete("pod", self.pod, wait=False, gracePeriodSeconds=1)
+        self.bed.api.patch("pod", self.pod, {"metadata": {"finalizers": None}})
+        self.surroundings.remove_objects()
         for fd in self.releases.values():
             os.close(fd)
