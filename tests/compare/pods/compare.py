@@ -127,6 +127,8 @@ def main() -> None:
     try:
         comparison, seeds = Comparison(Bed(h), report, options.patience), options.only or range(options.seed, options.seed + options.count)
         failed = [(seed, found[0]) for seed, found in zip(seeds, pool.map(comparison.check, seeds)) if found]
+        cluster_seconds = int(Path(h.cgroups.base, "cpu.stat").read_text().split()[1]) / 1e6
+        print(f"pods: {cluster_seconds:.0f} CPU seconds in the nodes, and {time.process_time():.0f} in this script", flush=True)
         list(pool.map(lambda failure: comparison.shrink(*failure), failed[:options.shrink]))
     finally:
         pool.shutdown(wait=False, cancel_futures=True)

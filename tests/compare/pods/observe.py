@@ -179,6 +179,8 @@ def view(twin: Twin) -> Facts:
     for path in twin.directory.glob("*.view"):
         for line in path.read_text().splitlines():
             key, _, value = line.partition("=")
+            if key == "/etc/resolv.conf" and value.startswith("options "):  # upstream's order is random
+                value = " ".join(sorted(value.split()))
             if key == "/etc/hosts" and twin.case.get("spec", {}).get("hostNetwork"):
                 key, value = f"/etc/hosts with hostNetwork, {value}", "present"
             facts[key] = f"{facts[key]}\n{value}" if key in facts else value

@@ -90,6 +90,10 @@ class Inputs(Generator):
             path = self.item(spellings)["path"]  # upstream cleans those of the downward API first, which is another spelling
             sources.insert(self.randint(0, len(sources)), {"serviceAccountToken": {
                 "path": path if path == posixpath.normpath(path) else self.spell("token"), **self.some(0.5, audience=["", "two words"], expirationSeconds=[600, 2 ** 32])}})
+        # If a required source breaks, whether the downward API's files still get that step's update depends on which a kubelet learns first.
+        if any("downwardAPI" in one for one in sources):
+            for one in sources:
+                one.get("configMap", one.get("secret", {}))["optional"] = True
         items = [item for one in sources for source in one.values() for item in source.get("items", [])]
         for i, item in enumerate(items):  # validation rejects two items with the same spelling
             if any(item["path"] == earlier["path"] for earlier in items[:i]):
