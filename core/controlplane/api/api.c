@@ -481,6 +481,8 @@ static void dispatch_current(struct api_request *r)
     if (r->url.is_resource) {
         if (r->kind)
             dispatch_resource(r);
+        else if (r->url.aggregated != aggregate_owns_target(r)) /* a 404 would say that the object is gone */
+            fail_code(r, -E_UNAVAILABLE, "the APIService has changed while the request waited: try again");
         else
             fail_no_route(r);
         return;

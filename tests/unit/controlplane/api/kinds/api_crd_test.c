@@ -1,7 +1,10 @@
 /* Custom resources: definitions, their objects, and what happens to both. */
 #include <stdio.h>
+#include <string.h>
 
 #include "../api_fixture.h"
+#include "controlplane/store/order.h"
+#include "controlplane/store/store_int.h"
 
 #define CRDS    "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 #define WIDGETS "/apis/example.com/v1/namespaces/default/widgets"
@@ -202,16 +205,52 @@ static void documents_name_the_resource(void **state)
     expect(ask(f, "GET", "/openapi/v2", NULL), 200);
 }
 
-/* A group version whose own server is away takes none of the others with it. */
-static void documents_do_without_servers_that_are_away(void **state)
+static void register_server(struct fixture *f)
 {
-    struct fixture *f = *state;
-    define(f, schema, 201);
     expect(ask(f, "POST", "/apis/apiregistration.k8s.io/v1/apiservices",
                "{\"metadata\":{\"name\":\"v1.away.example\"},\"spec\":{\"group\":\"away.example\",\"version\":"
                "\"v1\",\"groupPriorityMinimum\":100,\"versionPriority\":100,\"insecureSkipTLSVerify\":true,"
                "\"service\":{\"name\":\"a\",\"namespace\":\"default\"}}}"),
            201);
+}
+
+struct held_read {
+    store_ready_fn *ready;
+    void *ctx;
+};
+
+static int hold_read(void *self, store_ready_fn *ready, void *ctx)
+{
+    *(struct held_read *)self = (struct held_read){ready, ctx};
+    return 0;
+}
+
+/* The garbage collector would take a 404 for an owner that is gone. */
+static void a_replica_that_lacked_an_api_service_does_not_deny_its_objects(void **state)
+{
+    static const struct store_order_ops behind = {.read = hold_read};
+    struct fixture *f = *state;
+    struct store *store = f->node.store;
+    struct held_read held = {0};
+    store->o.order.ops = &behind;
+    store->o.order.self = &held;
+    struct answer *a = begin(f, "GET", "/apis/away.example/v1/things/owner", NULL);
+    store->o.order.ops = NULL;
+    assert_false(a->ended);
+    register_server(f);
+    held.ready(held.ctx, 0);
+    expect(a, 503);
+    assert_non_null(strstr(buf_cstr(&a->body), "retryAfterSeconds"));
+    answer_free(a);
+    expect(ask(f, "GET", "/apis/other.example/v1/things/owner", NULL), 404);
+}
+
+/* A group version whose own server is away takes none of the others with it. */
+static void documents_do_without_servers_that_are_away(void **state)
+{
+    struct fixture *f = *state;
+    define(f, schema, 201);
+    register_server(f);
     struct answer *a = ask(f, "GET", "/openapi/v3", NULL);
     expect(a, 200);
     const struct json *paths = json_get(a->json, "paths");
@@ -252,6 +291,7 @@ int main(void)
         WITH(columns_come_by_their_paths),
         WITH(documents_name_the_resource),
         WITH(documents_do_without_servers_that_are_away),
+        WITH(a_replica_that_lacked_an_api_service_does_not_deny_its_objects),
         WITH(objects_go_with_their_definition),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
