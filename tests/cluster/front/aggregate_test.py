@@ -8,14 +8,17 @@ import os
 import re
 import socket
 import ssl
+import subprocess
 import sys
 import threading
+from pathlib import Path
 from queue import SimpleQueue
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import cluster
 import host_node
+import s3
 from backend import Backend
 from control import Control, expect, run
 from pods import same, thing
@@ -319,6 +322,18 @@ def external_name(c: Control) -> None:
     same((c.request("GET", CONSOLE)[0], wardle.console_headers["Host"]), (200, f"localhost:{wardle.port}"))
     expect(upgrade(c, CONSOLE).endswith(b"PING"), "an upgrade")
     redirects(c)
+    subprocess.run(["ip", "addr", "add", f"{s3.OUTSIDE}/32", "dev", "lo"], check=True)
+    proxy, config = s3.Relay(wardle.port, proxy=True), Path(c.data, "keelson.yaml")
+    config.write_text(json.dumps({"outbound": {"https_proxy": f"http://{s3.OUTSIDE}:{proxy.port}"}}))
+    c.stop()
+    c.options = ("--config", str(config))
+    c.start()
+    register("hook", host_node.LINK)
+    cluster.retry(lambda: same((c.request("GET", CONSOLE)[0], set(proxy.connects)), (200, {f"{host_node.LINK}:{wardle.port}"})))
+    status, _, body = c.request("GET", CONSOLE, connection="Upgrade", upgrade="websocket")
+    expect(status == 503 and f"add {host_node.LINK} to outbound.no_proxy".encode() in body, (status, body))
+    register("hook", "localhost")
+    expect(upgrade(c, CONSOLE).endswith(b"PING"), "an upgrade to a name that needs no proxy")
     wardle.stop()
     same(c.request("GET", CONSOLE, connection="Upgrade", upgrade="websocket")[0], 503)
 

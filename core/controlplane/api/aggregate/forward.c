@@ -5,10 +5,12 @@
 #include "controlplane/api/metrics/usage.h"
 #include "controlplane/api/server.h"
 #include "controlplane/api/status.h"
+#include "lib/base/str_buffer.h"
 #include "lib/codec/percent.h"
 #include "lib/ipc/disable.h"
 #include "lib/ipc/front_link.h"
 #include "lib/net/dial.h"
+#include "lib/net/http/url_proxy.h"
 
 enum { UNSENT_BYTES = 512 * 1024 };
 
@@ -212,6 +214,12 @@ static void dial_external(struct api_request *r, const struct endpoint *at)
         unavailable(r, err_text(rc));
 }
 
+static bool needs_proxy(const struct api_request *r, const struct endpoint *at)
+{
+    struct http_url url = {.https = true, .port = at->addr.port};
+    return str_copy(url.host, sizeof url.host, str_of(at->external_name)) && url_proxy_of(r->api->http, &url);
+}
+
 static void forward_upgrade(struct api_request *r, struct aggregate *g)
 {
     const char *reason;
@@ -219,6 +227,10 @@ static void forward_upgrade(struct api_request *r, struct aggregate *g)
     struct err err = {0};
     if (aggregate_place(g, &r->arena, &at, &reason, &err) < 0)
         unavailable(r, err.text);
+    else if (at.external_name && needs_proxy(r, &at))
+        fail_status(r, 503, "ServiceUnavailable", NULL,
+                    "a connection upgrade cannot pass through the outbound proxy: add %s to outbound.no_proxy",
+                    at.external_name);
     else if (at.external_name)
         dial_external(r, &at);
     else

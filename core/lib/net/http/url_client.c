@@ -1,6 +1,7 @@
 /* The client's settings, TLS contexts and idle connections. See url_client_int.h. */
 #include "lib/base/assert.h"
 #include "lib/net/http/url_client_int.h"
+#include "lib/net/http/url_proxy.h"
 
 enum { ROOTS_BYTES = 8 * 1024 * 1024, SETTINGS_BYTES = 4 * 1024 * 1024 };
 
@@ -261,6 +262,12 @@ int url_client_new(const struct url_client_options *o, struct url_client **ret_c
     else
         *ret_client = c;
     return rc;
+}
+
+const struct http_proxy *url_proxy_of(const struct url_client *c, const struct http_url *url)
+{
+    const struct http_proxy *proxy = c->proxies[url->https];
+    return proxy && !http_proxy_bypassed(str_of(c->o.no_proxy), url) ? proxy : NULL;
 }
 
 struct net url_client_net(const struct url_client *c)

@@ -13,6 +13,7 @@
 #include "lib/net/http/http_client.h"
 #include "lib/net/http/retry_after.h"
 #include "lib/net/http/url_client_int.h"
+#include "lib/net/http/url_proxy.h"
 
 enum {
     MAX_HEAD_BYTES = 64 * 1024,
@@ -496,9 +497,8 @@ static void choose_route(struct url_request *r)
     STR_MUST_COPY(route->server_name, sizeof route->server_name, name);
     if (first)
         route->address = r->o.address;
-    if (c->proxies[r->url.https] && !r->o.direct && !route->address.family &&
-        (r->o.proxy_local || !http_proxy_bypassed(str_of(c->o.no_proxy), &r->url)))
-        route->proxy = c->proxies[r->url.https];
+    if (!r->o.direct && !route->address.family)
+        route->proxy = r->o.proxy_local ? c->proxies[r->url.https] : url_proxy_of(c, &r->url);
 }
 
 static void connect_route(struct url_request *r)
