@@ -93,10 +93,21 @@ static bool is_needless_election(const struct api_request *r, const struct auth_
            (cstr_eq(r->user.name, "system:kube-scheduler") || cstr_eq(r->user.name, "system:kube-controller-manager"));
 }
 
+/* A POST to a path of this server has the verb `create`, which released versions documented. A role may
+ * also name it `post`, as upstream does. */
+static bool role_allows_post(struct api_request *r, const struct auth_ask *ask, struct buf *reason)
+{
+    if (ask->is_resource || r->url.is_resource || !cstr_eq(ask->verb, "create"))
+        return false;
+    struct auth_ask post = *ask;
+    post.verb = "post";
+    return rbac_allows(r->api->rbac, &post, NULL) && rbac_allows(r->api->rbac, &post, reason); /* a missing role is named once */
+}
+
 static bool role_allows(struct api_request *r, const struct auth_ask *ask, struct buf *reason)
 {
-    return r->api->rbac && !is_needless_election(r, ask) && rbac_allows(r->api->rbac, ask, reason) &&
-           !hides_secrets(r, ask, reason);
+    return r->api->rbac && !is_needless_election(r, ask) &&
+           (rbac_allows(r->api->rbac, ask, reason) || role_allows_post(r, ask, reason)) && !hides_secrets(r, ask, reason);
 }
 
 static enum auth_decision consult(const struct authorizer *z, struct api_request *r, const struct auth_ask *ask,

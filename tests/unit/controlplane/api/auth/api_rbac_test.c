@@ -280,6 +280,29 @@ static void only_schedulers_and_controllers_of_your_own_write_leases(void **stat
     expect(as(f, users[0], "GET", "/apis/coordination.k8s.io/v1/leases", NULL), 403);
 }
 
+/* The status of a request by a new user, whose only rule has that verb for the path. */
+static int status_with_verb(struct fixture *f, const char *verb, const char *method, const char *path)
+{
+    static int serial;
+    const char *name = arena_printf(&f->arena, "user%d", serial++);
+    expect(ask(f, "POST", RBAC "/clusterroles",
+               arena_printf(&f->arena, META("%s") "\"rules\":[{\"verbs\":[\"%s\"],\"nonResourceURLs\":[\"%s\"]}]}",
+                            name, verb, path)), 201);
+    expect(ask(f, "POST", RBAC "/clusterrolebindings",
+               arena_printf(&f->arena, META("%s") REF("ClusterRole", "%s") "," USER("%s") "}", name, name, name)), 201);
+    return as(f, name, method, path, "{}")->status;
+}
+
+static void a_path_takes_the_verb_of_upstream_or_of_earlier_releases(void **state)
+{
+    struct fixture *f = *state;
+    assert_int_equal(status_with_verb(f, "post", "POST", "/namespace-restore"), 400);
+    assert_int_equal(status_with_verb(f, "create", "POST", "/namespace-restore"), 400);
+    assert_int_equal(status_with_verb(f, "get", "POST", "/namespace-restore"), 403);
+    assert_int_equal(status_with_verb(f, "post", "GET", "/metrics"), 403);
+    assert_int_equal(status_with_verb(f, "post", "PUT", "/namespace-restore"), 403);
+}
+
 /* ---- nodes ---- */
 
 #define POD(name, node, more)                                                                      \
@@ -443,6 +466,7 @@ int main(void)
         T(roles_and_bindings_are_validated),
         T(the_default_roles_are_there_and_mended),
         T(only_schedulers_and_controllers_of_your_own_write_leases),
+        T(a_path_takes_the_verb_of_upstream_or_of_earlier_releases),
         T(a_node_reads_what_its_pods_name),
         T(a_node_writes_only_what_is_its_own),
         T(a_node_cannot_have_itself_deleted),
