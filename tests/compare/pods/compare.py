@@ -64,6 +64,8 @@ class Comparison:
                 found = [f"after {stage}, {OUTCOME}: Keelson {ours[0]} {ours[1]!r}, upstream {theirs[0]} {theirs[1]!r}"]
             moving = [f"after {stage}, the pod on {twin.node}: does not settle" for (twin, status), facts in zip(pods, states)
                       if observe.is_in_transition(twin, status, facts)]
+            if stage == "change" and now > changed + REFRESH_SECONDS / 6 and self.unexplained(found):
+                twins[1].nudge()
             patience = REFRESH_SECONDS if stage == "change" and not moving else self.patience
             if now >= min(deadline, changed + (patience if self.unexplained(found + moving) else STABLE_SECONDS)):
                 return found + moving

@@ -11,8 +11,8 @@ from typing import Iterator
 
 from untidy import ROOT
 
-# Upstream's kubelet notes in its copy of a pod where and when it got it.
-KUBELET_NOTES = "kubernetes.io/config.seen=", "kubernetes.io/config.source="
+# Upstream's kubelet notes in its copy of a pod where and when it got it. For the third, see Twin.nudge.
+KUBELET_NOTES = "kubernetes.io/config.seen=", "kubernetes.io/config.source=", "nudge="
 
 
 def text_of(path: Path) -> str:

@@ -142,6 +142,10 @@ class Twin:
             else:
                 api.delete("pod", self.pod, wait=False)
 
+    def nudge(self) -> None:
+        """Upstream's kubelet can miss a change when the pod is annotated, and then takes a minute."""
+        self.bed.api.patch("pod", self.pod, {"metadata": {"annotations": {"nudge": str(time.monotonic())}}})
+
     def __exit__(self, *_: object) -> None:
         self.bed.api.delete("pod", self.pod, wait=False, gracePeriodSeconds=1)
         self.bed.api.patch("pod", self.pod, {"metadata": {"finalizers": None}})

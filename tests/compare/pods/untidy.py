@@ -90,10 +90,6 @@ class Inputs(Generator):
             path = self.item(spellings)["path"]  # upstream cleans those of the downward API first, which is another spelling
             sources.insert(self.randint(0, len(sources)), {"serviceAccountToken": {
                 "path": path if path == posixpath.normpath(path) else self.spell("token"), **self.some(0.5, audience=["", "two words"], expirationSeconds=[600, 2 ** 32])}})
-        # If a required source breaks, whether the downward API's files still get that step's update depends on which a kubelet learns first.
-        if any("downwardAPI" in one for one in sources):
-            for one in sources:
-                one.get("configMap", one.get("secret", {}))["optional"] = True
         items = [item for one in sources for source in one.values() for item in source.get("items", [])]
         for i, item in enumerate(items):  # validation rejects two items with the same spelling
             if any(item["path"] == earlier["path"] for earlier in items[:i]):
@@ -261,7 +257,7 @@ class Inputs(Generator):
                 for name, kind in sources.items() if self.random() < 0.6}
 
     def inputs(self) -> Case:
-        volumes = [{"name": self.choice([f"odd{i}", str(i), str(i) * 63]), **self.volume()} for i in range(self.randint(2, 7))]
+        volumes: list[Case] = [{"name": self.choice([f"odd{i}", str(i), str(i) * 63]), **self.volume()} for i in range(self.randint(2, 7))]
         objects = {name: self.source(kind, name in FILE_SOURCES) for name, kind in (FILE_SOURCES | VARIABLE_SOURCES).items()}
         container: Case = {"app": {"CODE": RESTART_CODE, **self.some(0.3, MESSAGE=[r"\n", r"\377\344 text"])}, "spec": {
             **self.process(), "volumeMounts": self.volume_mounts(volumes), "restartPolicy": "Never",
@@ -272,6 +268,10 @@ class Inputs(Generator):
         if case["spec"].get("hostNetwork"):
             container["spec"].pop("ports", None)
         if self.random() < 0.6:
+            # If a required source breaks, whether the others are still updated depends on which change a kubelet learns first.
+            for sources in (volume.get("projected", {}).get("sources", []) for volume in volumes):
+                for one in sources if len(sources) > 1 else []:
+                    one.get("configMap", one.get("secret", {}))["optional"] = True
             files: dict[str, list[Any]] = {"directory/a": [None, "new"], "file": ["new"]}
             case["change"] = {"objects": self.changes(FILE_SOURCES, True) | self.some(0.3, absent=[self.source("ConfigMap", False)]),
                               "metadata": self.metadata(), "host": self.some(0.3, **files)}
