@@ -176,6 +176,14 @@ static int heap_realloc_after_free(void)
     return !mem_realloc(p, size);
 }
 
+static int heap_realloc_past_the_cache(void)
+{
+    char *p = block();
+    mem_free(wrong ? p : NULL);
+    mem_cache_release();
+    return !mem_realloc(p, size);
+}
+
 static int heap_free_inside_a_block(void)
 {
     mem_free(block() + 16 * wrong);
@@ -204,6 +212,7 @@ static const struct {
              CASE(heap_double_free_past_the_cache),
              CASE(heap_double_free_in_two_threads),
              CASE(heap_realloc_after_free),
+             CASE(heap_realloc_past_the_cache),
              CASE(heap_free_inside_a_block),
              CASE(heap_overwritten_link),
              CHECKED_CALLS(X)};

@@ -16,7 +16,7 @@ CODE = {"amd64": {"stack canaries": rb"\x64[\x48\x4c]\x2b.\x25\x28\0\0\0",  # su
                   "branch protection": rb"\x3f\x23\x03\xd5"}}  # paciasp
 TOOLS = "e2fsck", "tune2fs", "mke2fs", "blkid", "modprobe"
 MAX_BINARY_BYTES = 13_000_000
-HEAP_SIZES = 48, 1000, 3000, 30000, 1000000  # slabs, cached blocks, and mappings
+HEAP_SIZES = 48, 1000, 3000, 8192, 30000, 1000000  # slabs, cached blocks, and mappings
 
 
 class Build(NamedTuple):

@@ -328,8 +328,9 @@ bool slab_has(const void *p)
 
 size_t slab_size(const void *p)
 {
-    ASSERT(!block_is_free(p));
-    return pool.heads[slab_of(p)].size;
+    const struct slab *s = &pool.heads[slab_of(p)];
+    ASSERT(!block_is_free(p) && (!owner || is_block_of(s, p))); /* a released page has no links */
+    return s->size;
 }
 
 void slab_give(void *p)
