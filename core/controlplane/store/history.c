@@ -8,6 +8,7 @@
 enum {
     PARTITIONS_MAX = 16 * 1024,
     ENTRY_COST = 256,
+    ETCD_AREA = 'E', /* its clients compact it themselves, and expect older revisions until then */
     BURST_SHARE = 8, /* of the quota */
     TRIM_SHARE = 256, /* of max_bytes goes at once, so that the largest partition is seldom searched for */
 };
@@ -183,7 +184,7 @@ static bool oldest_is_due(const struct history *h)
 static void drop_by_age(struct history *h, uint64_t pinned)
 {
     for (struct history_partition *p = h->unsorted.next; p; p = p->next)
-        while (p->bytes && p->name.p[0] == '/') {
+        while (p->bytes && p->name.p[0] != ETCD_AREA) {
             const struct history_age *age = p->bytes > HISTORY_QUIET_BYTES ? &h->old : &h->expired;
             if (h->entries[p->oldest].event.sequence >= age->reached || !drop_oldest(h, p, pinned))
                 break;

@@ -7,8 +7,8 @@
  * largest partition loses its oldest events. Beyond max_events, the oldest of all go, unless they are
  * younger than age_ms.
  *
- * With an age_ms, a resource also loses the events that are older, down to HISTORY_QUIET_BYTES, and
- * after HISTORY_QUIET_AGES times as long the rest. Other keys, such as those of etcd's clients, do not.
+ * With an age_ms, a partition also loses the events that are older, down to HISTORY_QUIET_BYTES, and
+ * after HISTORY_QUIET_AGES times as long the rest. That of etcd's clients does not.
  * The newest revision, and what a watch still needs (`pinned`), always stay.
  */
 #ifndef STORE_HISTORY_H

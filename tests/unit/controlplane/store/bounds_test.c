@@ -249,7 +249,7 @@ static void happen_to(struct history *h, struct str key, int64_t revision, size_
 
 static void happen(struct history *h, int64_t revision, size_t size)
 {
-    happen_to(h, STR("k"), revision, size);
+    happen_to(h, STR("Ek"), revision, size); /* only the caps apply to it */
 }
 
 static void old_events_go_first_from_busy_resources(void **state)
@@ -263,6 +263,8 @@ static void old_events_go_first_from_busy_resources(void **state)
     happen_to(&h, quiet, ++revision, 1000);
     while (revision < 1000)
         happen_to(&h, revision < 100 ? etcd : busy, revision + 1, 4096), revision++;
+    happen_to(&h, STR("!problems/1"), ++revision, 10);
+    happen_to(&h, STR("R1"), ++revision, 10);
     happen_to(&h, STR("/g/last/"), ++revision, 10);
     for (; now < age_ms; now += 1000)
         history_trim(&h, UINT64_MAX, now);
@@ -277,6 +279,8 @@ static void old_events_go_first_from_busy_resources(void **state)
     assert_int_equal(history_compacted(&h, busy), 1000);
     assert_int_equal(history_compacted(&h, quiet), 1); /* a watch that has seen it goes on */
     assert_int_equal(history_compacted(&h, STR("/g/unchanged/")), 0);
+    assert_int_equal(history_compacted(&h, STR("!")), 1001);
+    assert_int_equal(history_compacted(&h, STR("R")), 1002);
     assert_int_equal(history_compacted(&h, etcd), 0);
     history_done(&h);
 }
