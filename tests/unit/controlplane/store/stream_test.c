@@ -21,6 +21,7 @@
 #include "controlplane/store/store_int.h"
 
 enum { VALUES = 36, VALUE_BYTES = 8 * 1024 }; /* more than one chunk */
+enum { AGE_STEPS = 400 };                     /* after which applied entries are old */
 #define MS 1000000ll
 
 struct pair;
@@ -137,6 +138,7 @@ static int side_open(struct side *r)
                               .snapshot_after_bytes = 64 * 1024,
                               .segment_bytes = 64 * 1024,
                               .min_free_bytes = 1,
+                              .history_age_ms = AGE_STEPS * 10,
                               .seed = joins ? 7 : 8,
                               .transport = {&ops, r},
                               .address = joins ? "joins" : "founder",
@@ -337,6 +339,39 @@ static void a_large_state_is_sent_once_although_writes_go_on(void **state)
     pair_end(&p);
 }
 
+static void let_entries_age(struct pair *p)
+{
+    for (int i = 0; i < 2 * AGE_STEPS; i++)
+        step(p);
+}
+
+static void old_entries_stay_only_while_a_member_lacks_them(void **state)
+{
+    struct pair p;
+    (void)state;
+    pair_begin(&p, 1);
+    join(&p);
+    put_small(&p, 10);
+    join(&p);
+    const struct store *leader = p.at[0].store;
+    const uint64_t has = p.at[1].store->applied;
+    const size_t chunk_bytes = p.chunk_bytes;
+    for (int i = 0; i < 20; i++)
+        step(&p);
+    store_close(p.at[1].store);
+    p.at[1].store = NULL;
+    for (int i = 0; i < VALUES; i++) /* more than KEEP_STATE_SHARE */
+        put(&p, i, 'z');
+    let_entries_age(&p);
+    assert_int_equal(leader->raft.log.base_index, has);
+    join(&p);
+    assert_int_equal(p.chunk_bytes, chunk_bytes);
+    let_entries_age(&p);
+    for (int i = 0; i < 2; i++)
+        assert_in_range(p.at[i].store->raft.log.base_index, leader->applied - 1, leader->applied);
+    pair_end(&p);
+}
+
 static void on_event(void *ctx, const struct store_event *e)
 {
     (void)ctx, (void)e;
@@ -501,6 +536,7 @@ int main(void)
         cmocka_unit_test(a_large_state_is_sent_once_although_writes_go_on),
         cmocka_unit_test(a_watched_replica_is_behind_until_it_is_reopened_and_does_not_fail),
         cmocka_unit_test(a_slow_link_carries_it_once),
+        cmocka_unit_test(old_entries_stay_only_while_a_member_lacks_them),
         cmocka_unit_test(power_that_goes_at_any_operation_only_delays_it),
         cmocka_unit_test(a_failed_write_only_delays_it),
         cmocka_unit_test(a_failed_sync_only_delays_it),
