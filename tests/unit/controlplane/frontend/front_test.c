@@ -35,6 +35,7 @@ struct fixture {
     /* control's side */
     struct front_stream *waiting; /* "/wait" */
     size_t requests, cancelled, still;
+    bool guards; /* an exec, which then is `waiting` */
     char target[200], authorization[100], content[100];
     size_t body_bytes;
     char pressure[CLIENT_POOL_MESSAGE_BYTES];
@@ -87,7 +88,11 @@ static void on_request(void *ctx, struct front_stream *s, const struct front_req
     } else if (str_ends(r->target, STR("/exec"))) {
         char name = r->target.p[sizeof POD - 1];
         const char *at = name == 'x' ? "/x" : name == 'd' ? "/d" : name == 's' ? "/s" : "/r";
-        front_stream_proxy(s, &(struct front_place){"127.0.0.1", fx.kubelet_at.port, NULL, at, NULL, NULL});
+        const struct front_place place = {"127.0.0.1", fx.kubelet_at.port, NULL, at, NULL, NULL};
+        if (fx.guards)
+            front_stream_proxy_guarded(fx.waiting = s, &place);
+        else
+            front_stream_proxy(s, &place);
     } else {
         struct http_header h = {STR("x-from"), STR("control")};
         front_stream_head(s, 201, &h, 1);
@@ -626,6 +631,48 @@ static void after_a_refused_upgrade_nothing_more_gets_through(void **state)
     }
 }
 
+enum ending { BY_CLIENT, BY_KUBELET, BY_ABORT, BY_CONTROLS_EXIT };
+
+static void check_guarded(const char *request, enum ending ending)
+{
+    char p[2000];
+    bool closed;
+    const int fd = dial(0);
+    fx.guards = true;
+    fx.cancelled = 0;
+    put(fd, request);
+    gather(fd, p, sizeof p, "\r\n\r\n", &closed);
+    assert_true(fx.waiting && !closed);
+    if (ending == BY_KUBELET) {
+        tunnel_closed(NULL, 0, "");
+    } else if (ending == BY_ABORT) {
+        front_stream_abort(fx.waiting);
+    } else if (ending == BY_CONTROLS_EXIT) {
+        front_link_free(fx.control);
+        fx.control = NULL;
+    }
+    if (ending != BY_CLIENT) {
+        gather(fd, p, sizeof p, NULL, &closed);
+        assert_true(closed);
+    }
+    close(fd);
+    const size_t expected = ending != BY_ABORT;
+    for (int i = 0; i < TEST_DEADLINE_MS / 3 && (fx.tunnel || fx.cancelled < expected); i++)
+        turns(1);
+    assert_int_equal(fx.cancelled, expected);
+    assert_true(!fx.tunnel && list_empty(&fx.front.calls));
+    assert_int_equal(fx.front.backends.shares.used, 0);
+}
+
+static void a_guarded_stream_ends_on_all_sides(void **state)
+{
+    (void)state;
+    check_guarded(HEAD("GET", POD "s/exec") "\r\n", BY_CLIENT);
+    check_guarded(HEAD("GET", POD "s/exec") "\r\n", BY_ABORT);
+    for (enum ending ending = BY_CLIENT; ending <= BY_CONTROLS_EXIT; ending++)
+        check_guarded(HEAD("POST", POD "x/exec") UPGRADE, ending);
+}
+
 static int open_stream_as(const char *holder, const char *status)
 {
     char p[2000];
@@ -691,6 +738,7 @@ int main(void)
         T(a_pod_that_does_not_listen_is_unavailable),
         T(an_upgrade_is_spliced_both_ways),
         T(after_a_refused_upgrade_nothing_more_gets_through),
+        T(a_guarded_stream_ends_on_all_sides),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -125,16 +125,21 @@ static struct api_request *open_relay(struct fixture *f, struct api_peer peer, s
     return request;
 }
 
+static void add_node(struct fixture *f)
+{
+    expect(ask(f, "POST", "/api/v1/nodes",
+               "{\"metadata\":{\"name\":\"n\"},\"status\":{\"addresses\":[{\"type\":\"InternalIP\","
+               "\"address\":\"192.0.2.1\"}]}}"),
+           201);
+}
+
 static void a_relayed_stream_closes_when_its_session_expires(void **state)
 {
     struct fixture *f = *state;
     struct relay plain = {0}, cancelled = {0}, expired = {0};
     struct api_peer admin = certificate("admin");
     admin.cert_groups = (const char *const[]){"system:masters", NULL};
-    expect(ask(f, "POST", "/api/v1/nodes",
-               "{\"metadata\":{\"name\":\"n\"},\"status\":{\"addresses\":[{\"type\":\"InternalIP\","
-               "\"address\":\"192.0.2.1\"}]}}"),
-           201);
+    add_node(f);
     const struct api_peer session = login(f, admin);
     assert_null(open_relay(f, admin, &plain));
     api_request_cancel(open_relay(f, session, &cancelled));
@@ -146,6 +151,26 @@ static void a_relayed_stream_closes_when_its_session_expires(void **state)
     fixture_pass(f, 2000);
     assert_int_equal(expired.aborts, 1);
     assert_int_equal(plain.aborts + cancelled.aborts, 0);
+}
+
+static void relayed_streams_close_with_their_service_account(void **state)
+{
+    struct fixture *f = *state;
+    struct relay relays[2] = {0};
+    add_node(f);
+    expect(ask(f, "POST", "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings",
+               "{\"metadata\":{\"name\":\"b\"},\"roleRef\":{\"kind\":\"ClusterRole\",\"name\":"
+               "\"cluster-admin\"},\"subjects\":[{\"kind\":\"Group\",\"name\":"
+               "\"system:serviceaccounts\"}]}"),
+           201);
+    const struct api_peer session = login(f, account(f));
+    for (size_t i = 0; i < 2; i++)
+        assert_non_null(open_relay(f, session, &relays[i]));
+    fixture_pass(f, 25000);
+    assert_int_equal(relays[0].aborts + relays[1].aborts, 0);
+    expect(ask(f, "DELETE", ACCOUNT, NULL), 200);
+    fixture_pass(f, 12000);
+    assert_true(relays[0].aborts == 1 && relays[1].aborts == 1);
 }
 
 static void a_session_survives_a_new_ca_but_not_a_revoked_one(void **state)
@@ -235,6 +260,7 @@ int main(void)
         T(a_session_does_not_outlive_its_credential),
         T(a_session_ends_with_its_service_account),
         T(a_relayed_stream_closes_when_its_session_expires),
+        T(relayed_streams_close_with_their_service_account),
         T(a_session_survives_a_new_ca_but_not_a_revoked_one),
         T(records_are_bounded_and_the_largest_holder_gives_way),
         T(a_signed_code_needs_the_cas_key_and_works_once),
