@@ -29,6 +29,7 @@ struct update {
     int rc;            /* the first failure; the other links are made all the same */
     struct err *err;
     struct disk_writes writes;
+    bool on_boot_disk; /* whose partitions only the node writes */
 };
 
 static void add_link(struct update *u, const char *dir, const char *name, const char *suffix,
@@ -122,7 +123,8 @@ static bool add_content(struct update *u, const char *device)
         content = DISK_UNKNOWN;
         udev_data_put(&u->record, "ID_FS_TYPE", "unknown");
     }
-    disk_writes_add(&u->writes, device, written, content);
+    if (!u->on_boot_disk)
+        disk_writes_add(&u->writes, device, written, content);
     return type.p != NULL;
 }
 
@@ -257,10 +259,12 @@ int device_links_update(struct err *err)
     disk_writes_begin(&u.writes);
     const char *boot = *sysfs_list(&u.arena, DEVICE_DISK);
     const char *const *disks = sysfs_list(&u.arena, "/sys/block/*");
-    for (int first = 1; first >= 0; first--)
+    for (int first = 1; first >= 0; first--) {
+        u.on_boot_disk = first;
         for (const char *const *dir = disks; *dir; dir++)
             if (first == (boot && cstr_eq(sysfs_name(*dir), sysfs_name(boot))))
                 add_disk(&u, *dir);
+    }
     for (const char *const *dir = sysfs_list(&u.arena, "/sys/class/tty/tty[UA]*"); *dir; dir++) {
         struct device_names names = device_names_of_serial_port(&u.arena, *dir);
         add_names(&u, false, &names, "", sysfs_name(*dir));

@@ -9,7 +9,7 @@
 
 #define RECORD "/run/keelson-disk-writes"
 
-enum { MAX_DOUBLINGS = 15 }; /* about a day */
+enum { MAX_DOUBLINGS = 14, MAX_BLANK_DOUBLINGS = 3 }; /* about a day; 40 s */
 
 struct entry {
     char device[32];
@@ -64,12 +64,12 @@ static bool is_skipped(const char *device, enum disk_content content)
 void disk_writes_add(struct disk_writes *w, const char *device, uint64_t count,
                      enum disk_content content)
 {
+    const unsigned max = content == DISK_BLANK ? MAX_BLANK_DOUBLINGS : MAX_DOUBLINGS;
     unsigned doublings = 0;
     struct entry e;
     for (const char *text = w->before; next_entry(&text, &e);)
-        if (cstr_eq(e.device, device) && e.content == content && content != DISK_BLANK &&
-            !is_skipped(device, content))
-            doublings = e.doublings + (e.count != count && e.doublings < MAX_DOUBLINGS);
+        if (cstr_eq(e.device, device) && e.content == content && !is_skipped(device, content))
+            doublings = e.doublings + (e.count != count && e.doublings < max);
     buf_printf(&w->after, "%s %" PRIu64 " %u %u\n", device, count, (unsigned)content, doublings);
 }
 
@@ -84,7 +84,7 @@ int disk_writes_end(struct disk_writes *w, struct err *err)
 
 bool disk_writes_poll(uint64_t poll)
 {
-    char record[DISK_WRITES_FILE_BYTES];
+    NOT_ZEROED char record[DISK_WRITES_FILE_BYTES];
     struct entry e;
     read_record(record);
     for (const char *text = record; next_entry(&text, &e);)

@@ -273,19 +273,17 @@ static void disk_write_event(void *ctx, unsigned events)
         init_event(i, (struct boot_event){.type = BOOT_EVENT_HOTPLUG, .step = STEP_LINKS});
 }
 
-/* Only while pods can run: a probe would get in the way of the installer. */
+/* Only while pods can run: a probe would get in the way of the installer. It has no timer of its
+ * own, which would wake an idle node. */
 static void poll_disk_writes(void *ctx)
 {
     struct init *i = ctx;
-    loop_timer_set(i->loop, &i->disk_poll, DISK_WRITES_POLL_MS);
     if (i->sup.roles[ROLE_RUNTIME].state == ROLE_RUNNING && disk_writes_poll(++i->disk_polls))
         init_event(i, (struct boot_event){.type = BOOT_EVENT_HOTPLUG, .step = STEP_LINKS});
 }
 
 static void watch_devices(struct init *i)
 {
-    loop_timer_init(&i->disk_poll, poll_disk_writes, i);
-    loop_timer_set(i->loop, &i->disk_poll, DISK_WRITES_POLL_MS);
     i->uevent_fd = uevent_open();
     loop_fd_init(&i->uevents, device_event, i);
     if (i->uevent_fd < 0 || loop_fd_add(i->loop, &i->uevents, i->uevent_fd, POLL_IN) < 0)
@@ -342,6 +340,7 @@ static int open_all(struct init *i, int kmsg_fd, struct err *err)
         .waiting = waiting_for_secrets,
         .restart = restart,
         .signal = signalled,
+        .tick = poll_disk_writes,
         .stopped = stopped,
         .ctx = i,
     };

@@ -26,7 +26,7 @@ struct init {
     struct restore restore;
     int button_fd, uevent_fd, disk_writes_fd;
     struct loop_fd button, uevents, disk_writes, disk_errors;
-    struct loop_timer deadline, disk_poll;
+    struct loop_timer deadline;
     uint64_t disk_polls;
     int backup_fd;         /* from the setup page, or -1 */
     char disk[START_PATH]; /* keelson.disk */

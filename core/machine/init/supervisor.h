@@ -118,6 +118,7 @@ struct supervisor_options {
     void (*waiting)(void *ctx, const char *problem);
     void (*restart)(void *ctx);            /* the whole node, to read keelson.yaml again */
     void (*signal)(void *ctx, int signal); /* SIGTERM, SIGINT, SIGHUP, SIGPWR */
+    void (*tick)(void *ctx);               /* every LIVENESS_TICK_MS. May be NULL. */
     void (*stopped)(void *ctx);            /* after supervisor_stop: nobody is left */
     void *ctx;
 };

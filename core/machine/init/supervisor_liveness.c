@@ -56,6 +56,8 @@ static void tick(void *ctx)
         else
             ping(r);
     }
+    if (s->o.tick)
+        s->o.tick(s->o.ctx);
 }
 
 void supervisor_liveness_reset(struct supervised *r)

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "drivers/boot/device_links.h"
+#include "drivers/boot/disk_layout.h"
 #include "drivers/boot/disk_writes.h"
 #include "drivers/boot/tool.h"
 #include "kernel-glue/boot/uevent.h"
@@ -155,7 +156,7 @@ static void writes_through_other_nodes_are_noticed_and_a_busy_disk_ever_more_sel
     (void)state;
     blkid_status = 2;
     recorded_type(0, "");
-    assert_int_equal(updates_while_written(8), 8);
+    assert_int_equal(updates_while_written(64), 4 + 7); /* each eighth from the eighth on */
     recorded_type(0, "data");
     assert_int_equal(updates_while_written(64), 7);
     assert_true(mkdir("/sys/fs", 0700) == 0 && mkdir("/sys/fs/xfs", 0700) == 0);
@@ -168,6 +169,15 @@ static void writes_through_other_nodes_are_noticed_and_a_busy_disk_ever_more_sel
     assert_true(disk_writes_poll(1));
 }
 
+static void the_boot_disk_is_not_watched(void **state)
+{
+    (void)state;
+    assert_true(mkdir("/dev/keelson", 0700) == 0 && symlink("../sda", DEVICE_DISK) == 0);
+    assert_string_equal(recorded_type(0, "data"), "unknown");
+    assert_int_equal(updates_while_written(8), 0);
+    assert_int_equal(unlink(DEVICE_DISK), 0);
+}
+
 int main(void)
 {
     if (needs_unmet(NEED_CHROOT) && needs_skip("device_links_test", NEED_USER_NAMESPACE))
@@ -176,6 +186,7 @@ int main(void)
         cmocka_unit_test(only_a_blank_disk_is_recorded_as_empty),
         cmocka_unit_test(only_a_write_to_a_disk_is_noticed),
         cmocka_unit_test(writes_through_other_nodes_are_noticed_and_a_busy_disk_ever_more_seldom),
+        cmocka_unit_test(the_boot_disk_is_not_watched),
     };
     return cmocka_run_group_tests(tests, enter_root, leave_root);
 }
