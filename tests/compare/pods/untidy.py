@@ -182,7 +182,7 @@ class Inputs(Generator):
 
     def request(self) -> Case:
         names = ["Accept", "accept", "User-Agent", "host", "X-A", "x-a", "Connection", "Accept-Encoding"]
-        return {"path": self.choice(["/@", "@", "/@/../x//y/", "/@/two words", "/@/\u00e4", "/@/%2F%41", "/@/%zz", "/@?a=b&c=%20", "/@?", "/@#part", "/@/[]{}|^'*"]),
+        return {"path": self.choice(["/@", "@", "//other/@", "https://other:1/@", "/@/../x//y/", "/@/two words", "/@/\u00e4", "/@/%2F%41", "/@/%zz", "/@?a=b&c=%20", "/@?", "/@#part", "/@/[]{}|^'*"]),
                 **self.some(0.3, host=["bed.test"]), "httpHeaders": [{"name": name, "value": self.choice(["", "a", "a,b"] if name == "host" else ["", "a", " a, b ", "\u00e4"])} for name in self.several(names, 4)]}
 
     # ---- pull secrets ----
@@ -231,9 +231,10 @@ class Inputs(Generator):
         container = case["containers"][0]["spec"]
         volumes: list[Case] = [items("a", key="none"), items("a", "a/b"), items("."), items("n" * 256), items("a\0b"), {"secret": {"secretName": f"{POD}-absent"}},
                    host("file", "Directory"), host("directory", "FileOrCreate"), host("none", "File"), host("file", "Socket"),
-                   host("file/below", "DirectoryOrCreate"), host("dangling", "Directory"), {"emptyDir": {"medium": "Tape"}}]
+                   host("file/below", "DirectoryOrCreate"), host("dangling", "Directory"), host("directory/..\0", "Directory"),
+                   {"emptyDir": {"medium": "Tape"}}]
         mounts = [(host("directory", ""), {"subPath": "outside"}), (host("file", ""), {"subPath": "a"}), (items("a"), {"subPath": "a/b"}),
-                  (host("none", ""), {"subPath": "a"}),
+                  (host("none", ""), {"subPath": "a"}), (host("directory", ""), {"subPath": "d/..\0"}),
                   *(({"emptyDir": {}}, {"subPathExpr": path}) for path in ("$(NONE)", "$(MESSAGE_PATH)", "n" * 256))]
         variables: list[Case] = [{"value": "a\0b"}, {"valueFrom": {"secretKeyRef": {"name": f"{POD}-env-nul", "key": "a"}}},
                      {"valueFrom": {"secretKeyRef": {"name": f"{POD}-env-keys", "key": "none"}}},
@@ -268,10 +269,6 @@ class Inputs(Generator):
         if case["spec"].get("hostNetwork"):
             container["spec"].pop("ports", None)
         if self.random() < 0.6:
-            # If a required source breaks, whether the others are still updated depends on which change a kubelet learns first.
-            for sources in (volume.get("projected", {}).get("sources", []) for volume in volumes):
-                for one in sources if len(sources) > 1 else []:
-                    one.get("configMap", one.get("secret", {}))["optional"] = True
             files: dict[str, list[Any]] = {"directory/a": [None, "new"], "file": ["new"]}
             case["change"] = {"objects": self.changes(FILE_SOURCES, True) | self.some(0.3, absent=[self.source("ConfigMap", False)]),
                               "metadata": self.metadata(), "host": self.some(0.3, **files)}

@@ -139,6 +139,9 @@ static int put_volume(struct step *s, const struct json *mount, const struct env
         return err_set(err, E_INVALID, "subPathExpr " STR_FMT ": missing value for \"" STR_FMT "\"", STR_ARG(expr), STR_ARG(missing));
     if (expr.n)
         sub = env_expand(s->a, env, expr);
+    if (volumes_check_path("subPath", sub, err) < 0 || volumes_check_path("mountPath", json_path_str(mount, "mountPath"), err) < 0 ||
+        volumes_check_path("hostPath", json_path_str(volume, "hostPath.path"), err) < 0)
+        return err_wrap(err, -E_INVALID, "volume %s", name);
     if (!sub_path_ok(sub))
         return err_set(err, E_INVALID, "subPath " STR_FMT " must be relative and without \"..\"", STR_ARG(sub));
     const struct volume_info info = volumes_find(s->pod, name);
@@ -168,6 +171,8 @@ int mounts_add_devices(struct step *s, const struct json *container, struct json
     for (const struct json *d = json_first(json_get(container, "volumeDevices")); d; d = d->next) {
         const char *name = json_path_cstr(d, "name");
         const struct volume_info v = volumes_find(s->pod, name);
+        if (volumes_check_path("devicePath", json_path_str(d, "devicePath"), err) < 0)
+            return err_wrap(err, -E_INVALID, "volume %s", name);
         if (!v.block)
             return err_set(err, E_INVALID, "volume %s has volumeMode Filesystem, but is specified in volumeDevices", name);
         if (!v.claim_path)
@@ -218,7 +223,9 @@ int mounts_build(struct step *s, const struct container *c, const struct json *c
                  const struct env *env, struct json *ret_array, struct err *err)
 {
     const struct json *volumes = json_get(container, "volumeMounts");
-    const char *message_path = json_path_cstr(container, "terminationMessagePath");
+    const struct str message_path = json_path_str(container, "terminationMessagePath");
+    if (volumes_check_path("terminationMessagePath", message_path, err) < 0)
+        return -E_INVALID;
     __attribute__((cleanup(mount_list_done))) struct mount_list list = {
         .a = s->a,
         .volumes = json_list_index_of(json_get(s->spec, "volumes"), "name"),
@@ -238,7 +245,7 @@ int mounts_build(struct step *s, const struct container *c, const struct json *c
         if (rc < 0)
             return rc;
     }
-    put_mount(&list, volumes_clean_path(s->a, message_path[0] ? message_path : "/dev/termination-log"), "bind",
+    put_mount(&list, volumes_clean_path(s->a, message_path.n ? message_path.p : "/dev/termination-log"), "bind",
               arena_printf(s->a, "pod:termination/%s", c->name), "rbind,rprivate,rw");
     if (list.count)
         qsort(list.mounts, list.count, sizeof *list.mounts, by_depth);

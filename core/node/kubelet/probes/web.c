@@ -340,11 +340,21 @@ static int begin(struct web *w, struct str host, struct err *err)
     return w->named && !w->to.family ? resolve_start(&options, w->host, w->to.port, &w->lookup) : ask(w);
 }
 
+/* Upstream reads a handler's path as a URL, and replaces its scheme and host. */
+static struct str without_authority(struct str path)
+{
+    const size_t n = str_starts(path, STR("http://"))    ? 7
+                     : str_starts(path, STR("https://")) ? 8
+                     : str_starts(path, STR("//")) && !str_starts(path, STR("///")) ? 2 : 0;
+    const size_t end = n ? n + strcspn(path.p + n, "/?#") : 0;
+    return str_make(path.p + end, path.n - end);
+}
+
 int web_start(struct container *c, const struct json *container, const struct json *handler, bool hook,
               action_done_fn *done, void *ctx, struct web **ret_web, struct err *err)
 {
     const struct json *get = json_get(handler, "httpGet"), *target = get ? get : json_get(handler, "tcpSocket");
-    struct str path = json_path_str(get, "path");
+    struct str path = without_authority(json_path_str(get, "path"));
     struct web *w = mem_zalloc(sizeof *w);
     if (!w)
         return err_set(err, E_NOMEM, "out of memory");

@@ -1,5 +1,13 @@
 /* Where volumes are on the node. See volumes.h. */
+#include "lib/codec/utf8.h"
 #include "node/kubelet/volumes/volumes_int.h"
+
+int volumes_check_path(const char *field, struct str path, struct err *err)
+{
+    if (str_find_byte(path, 0) >= 0 || !utf8_valid(path))
+        return err_set(err, E_INVALID, "%s must be UTF-8 without a NUL byte", field);
+    return 0;
+}
 
 const char *volumes_clean_path(struct arena *a, const char *path)
 {
@@ -33,6 +41,12 @@ bool volumes_may_create(const struct json *host_path)
     return !type.n || str_is(type, "DirectoryOrCreate");
 }
 
+bool volume_is_api_access(const struct json *volume)
+{
+    return json_get(volume, "projected") &&
+           str_starts(json_path_str(volume, "name"), STR("kube-api-access-"));
+}
+
 /* No tool looks for the service account token that admission adds, and every pod has one: each
  * mount on the node slows every container's start. */
 const char *volume_shown_as(struct arena *a, const struct json *volume)
@@ -46,7 +60,7 @@ const char *volume_shown_as(struct arena *a, const struct json *volume)
     if (json_path(volume, "spec.local"))
         return arena_printf(a, "kubernetes.io~local-volume/%s",
                             json_path_cstr(volume, "metadata.name"));
-    if (json_get(volume, "projected") && str_starts(str_of(name), STR("kube-api-access-")))
+    if (volume_is_api_access(volume))
         return NULL;
     for (size_t i = 0; i < sizeof plugins / sizeof plugins[0]; i++)
         if (json_get(volume, plugins[i][0]))

@@ -38,6 +38,7 @@ struct volume {
     bool may_create;       /* see struct volume_info */
     bool used;             /* by one of pod_volumes.containers_read */
     bool applied;          /* this kubelet has set it up */
+    bool confirming;       /* a source has changed, and the others are being fetched */
     bool block;            /* path is a device, for volumeDevices */
     bool image_absent;     /* of an image (image_volume.c): it was looked for */
     int64_t pull_at_ms;

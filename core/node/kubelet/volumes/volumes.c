@@ -14,6 +14,7 @@
 #include "node/kubelet/status/events.h"
 #include "node/kubelet/volumes/disks.h"
 #include "node/kubelet/volumes/nfs.h"
+#include "node/kubelet/volumes/sources.h"
 #include "node/kubelet/volumes/volume_keys.h"
 
 enum { RETRY_MS = 2 * 1000, EVENT_MS = 30 * 1000 };
@@ -258,6 +259,11 @@ static void set_empty_dir(struct step *s, struct volume *v, const struct json *e
 static void check_host_path(struct step *s, struct volume *v, const struct json *source)
 {
     struct runtime *rt = v->pod->node->runtime;
+    struct err err = {0};
+    if (volumes_check_path("hostPath", json_path_str(source, "path"), &err) < 0) {
+        volume_fail(v, err.text);
+        return;
+    }
     volume_begin(v);
     rt->ops->host_path(rt->self, volumes_clean_path(s->a, json_path_cstr(source, "path")), json_path_cstr(source, "type"),
                        volume_set_done, v);
@@ -275,22 +281,54 @@ static uint64_t hash_of(const struct file_list *list)
     return h ? h : 1;
 }
 
+/* A projected volume is updated whole or not at all, but its sources are polled one by one. So before a
+ * change is written, all are fetched. A new token for the API needs no such requests. */
+static bool awaits_other_sources(struct volume *v, const struct json *volume, bool asked)
+{
+    struct pod *p = v->pod;
+    if (!v->applied || json_count(json_path(volume, "projected.sources")) < 2 || volume_is_api_access(volume))
+        return false;
+    if (!asked) {
+        sources_outdate(p);
+        sources_refresh(p);
+    }
+    const int64_t wait_ms = sources_wait_ms(p);
+    if (!wait_ms)
+        return false;
+    v->confirming = p->volumes->stale = true;
+    pod_wake_after(p, wait_ms);
+    return true;
+}
+
+static void report_outdated(struct volume *v, const char *why)
+{
+    const int64_t now = loop_now_ms(v->pod->node->loop);
+    if (v->event_ms && now - v->event_ms < EVENT_MS)
+        return;
+    events_pod(v->pod, NULL, "Warning", "FailedMount", "Volume \"%s\" keeps its old files: %s", v->name, why);
+    v->event_ms = now;
+}
+
 static void set_files(struct step *s, struct file_sources *from, struct volume *v,
                       const struct json *volume)
 {
     struct runtime *rt = v->pod->node->runtime;
     struct file_list list = {0};
     struct err err = {0};
+    const bool asked = v->confirming;
+    v->confirming = false;
     int rc = files_collect(from, v, volume, &list, &err);
     if (rc == -E_AGAIN)
         return; /* woken when it is there */
     if (rc < 0) {
         if (!volume_is_ready(v))
             volume_fail(v, err.text);
+        else if (rc == -E_NOT_FOUND || rc == -E_LIMIT)
+            report_outdated(v, err.text);
         return; /* what is mounted stays as it was, as upstream does */
     }
     v->applying_hash = hash_of(&list);
-    if (volume_is_ready(v) && v->applying_hash == v->content_hash)
+    if (volume_is_ready(v) && (v->applying_hash == v->content_hash || awaits_other_sources(v, volume, asked)))
         return;
     struct runtime_volume files = {.pod_uid = v->pod->uid, .name = v->name,
                                    .kind = json_get(volume, "configMap") ? RUNTIME_VOLUME_FILES : RUNTIME_VOLUME_FILES_MEMORY,

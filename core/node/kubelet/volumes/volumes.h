@@ -69,5 +69,7 @@ bool volumes_is_read_only(const struct json *volume); /* for containers, whateve
 bool volumes_may_create(const struct json *host_path);
 /* Absolute, without "//", "." and "..", and without a slash at its end unless it is "/". */
 const char *volumes_clean_path(struct arena *a, const char *path);
+/* -E_INVALID if the runtime would get another path than the one that admission has seen. */
+int volumes_check_path(const char *field, struct str path, struct err *err) MUST_CHECK;
 
 #endif

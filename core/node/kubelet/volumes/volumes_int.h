@@ -12,6 +12,7 @@ void volume_plugin_set_up(struct step *s, struct volume *v, const struct json *h
                           const struct json *persistent, const struct json *claim);
 
 /* ---- paths.c ---- */
+bool volume_is_api_access(const struct json *volume); /* the one that admission adds */
 /* runtime_volume.shown_as, in the arena, of an entry of spec.volumes or of a local
  * PersistentVolume. */
 const char *volume_shown_as(struct arena *a, const struct json *volume);

@@ -201,6 +201,13 @@ static void odd_paths_and_headers_are_written_as_upstream_writes_them(void **sta
                                       "Accept: */*\r\nConnection: close\r\n\r\n");
 }
 
+static void a_host_in_the_path_is_ignored(void **state)
+{
+    (void)state;
+    run_pod("\"httpGet\":{\"path\":\"http://localhost:1/a?b\",\"port\":8080}");
+    assert_non_null(strstr(answer(NULL), "GET /a?b HTTP/1.1\r\nHost: 10.244.0.2:8080\r\n"));
+}
+
 static void a_header_with_a_line_break_is_not_sent(void **state)
 {
     (void)state;
@@ -341,6 +348,7 @@ int main(void)
         T(a_redirect_elsewhere_is_a_success_with_a_warning),       T(redirects_in_a_circle_end), T(odd_paths_and_headers_are_written_as_upstream_writes_them),
         T(a_header_with_a_line_break_is_not_sent),
         T(a_host_name_is_resolved),
+        T(a_host_in_the_path_is_ignored),
         T(a_request_is_written_as_upstream_writes_it),
         T(any_answer_does_for_a_hook), T(grpc_serving_is_ready),   T(grpc_says_what_is_wrong),
         T(a_large_request_is_sent),  T(a_large_request_is_sent_over_tls),

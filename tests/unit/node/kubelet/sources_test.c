@@ -152,6 +152,42 @@ static void a_change_of_the_pod_refreshes_its_volumes(void **state)
     assert_string_equal(w.rt.files, "K=new:644;");
 }
 
+static void change_one_source_and_remove_another(void)
+{
+    api_put(&w, "secrets", "default", "s", "{\"metadata\":{\"name\":\"s\"}}");
+    run("\"volumes\":[{\"name\":\"v\",\"projected\":{\"sources\":["
+        "{\"configMap\":{\"name\":\"cm\"}},{\"secret\":{\"name\":\"s\"}},"
+        "{\"downwardAPI\":{\"items\":[{\"path\":\"a\","
+        "\"fieldRef\":{\"fieldPath\":\"metadata.annotations['a']\"}}]}}]}}]," APP);
+    assert_string_equal(w.rt.files, "K=old:644;a=:644;");
+    put_value("new");
+    api_remove(&w, "secrets", "default", "s");
+}
+
+static void a_projected_volume_is_refreshed_whole_or_not_at_all(void **state)
+{
+    (void)state;
+    change_one_source_and_remove_another();
+    api_replace(&w, &a, "pods", "default", "p", "\"labels\"",
+                "\"annotations\":{\"a\":\"1\"},\"labels\"");
+    world_run(&w, 2000);
+    assert_string_equal(w.rt.files, "K=old:644;a=:644;");
+    assert_true(api_has_event(&w, "FailedMount", "secret \\\"s\\\" not found"));
+    api_put(&w, "secrets", "default", "s", "{\"metadata\":{\"name\":\"s\"}}");
+    world_run(&w, 5000);
+    assert_string_equal(w.rt.files, "K=new:644;a=1:644;");
+}
+
+static void a_poll_of_one_source_does_not_update_a_broken_volume(void **state)
+{
+    (void)state;
+    api_put_pod(&w, "earlier", "\"containers\":[{\"name\":\"c\",\"image\":\"i\"," VARIABLE "}]");
+    world_run(&w, SOURCE_REFRESH_MS / 2);
+    change_one_source_and_remove_another();
+    world_run(&w, 2 * SOURCE_REFRESH_MS);
+    assert_string_equal(w.rt.files, "K=old:644;a=:644;");
+}
+
 static void a_refusing_api_delays_no_restart(void **state)
 {
     (void)state;
@@ -224,6 +260,8 @@ int main(void)
         T(the_next_pull_has_the_current_secret),
         T(the_next_pull_of_a_volume_has_the_current_secret),
         T(a_change_of_the_pod_refreshes_its_volumes),
+        T(a_projected_volume_is_refreshed_whole_or_not_at_all),
+        T(a_poll_of_one_source_does_not_update_a_broken_volume),
         T(a_refusing_api_delays_no_restart),
         T(a_silent_api_delays_a_pod_once),
         T(a_deleted_object_stays_deleted_without_the_api),
