@@ -80,15 +80,23 @@ static int take_credentials(struct pull_role *r, struct str text, struct err *er
     int rc = json_parse(&r->memory, text, NULL, &o, err);
     if (rc < 0)
         return err_wrap(err, rc, "the pull secret");
-    r->options.logins = r->logins = arena_zalloc(&r->memory, (json_count(o) + 1) * sizeof *r->logins);
+    r->options.logins = r->logins = arena_zalloc(&r->memory, 2 * (json_count(o) + 1) * sizeof *r->logins);
     if (!r->logins)
         return err_set(err, E_NOMEM, "out of memory");
     size_t position = 1;
     for (const struct json *l = json_is(o, JSON_ARRAY) ? json_first(o) : o; l; l = l->next, position++) {
-        int wrong = pull_login_parse(&r->memory, l, &r->logins[r->options.login_count], err);
-        if (wrong == 0)
-            r->logins[r->options.login_count++].position = position;
-        rc = wrong < 0 ? wrong : rc;
+        struct pull_login login;
+        int wrong = pull_login_parse(&r->memory, l, &login, err);
+        if (wrong < 0) {
+            rc = wrong;
+            continue;
+        }
+        login.position = position;
+        r->logins[r->options.login_count++] = login;
+        if (login.identity_token && login.username && login.password[0]) { /* upstream uses only these */
+            login.identity_token = NULL;
+            r->logins[r->options.login_count++] = login;
+        }
     }
     return r->options.login_count ? 0 : rc;
 }
