@@ -432,29 +432,6 @@ static void a_sub_path_needs_values_for_its_names(void **state)
     assert_non_null(strstr(STATUS("p1", "containerStatuses.0.state.waiting.message"), "missing value for \"B\""));
 }
 
-/* Cut at its NUL, a path would lead elsewhere than validation and admission policies have seen. */
-static void a_path_is_not_altered_to_mount_it(void **state)
-{
-    static const char *const cases[][3] = {
-        {"\"emptyDir\":{}", "\"mountPath\":\"/e\",\"subPath\":\"own/..\\u0000\"", "subPath"},
-        {"\"emptyDir\":{}", "\"mountPath\":\"/e\",\"subPathExpr\":\"$(K)\"", "subPath"},
-        {"\"emptyDir\":{}", "\"mountPath\":\"/e\\u0000x\"", "mountPath"},
-        {"\"emptyDir\":{}", "\"mountPath\":\"/e\"}],\"terminationMessagePath\":\"/m\\u0000x\",\"ports\":[{", "terminationMessagePath"},
-        {"\"hostPath\":{\"path\":\"/own/..\\u0000\",\"type\":\"DirectoryOrCreate\"}", "\"mountPath\":\"/e\"", "hostPath"}};
-    (void)state;
-    api_put(&w, "secrets", "default", "s", "{\"metadata\":{\"name\":\"s\",\"namespace\":\"default\"},\"data\":{\"K\":\"/w==\"}}");
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        api_put_pod(&w, arena_printf(&a, "p%zu", i),
-                    arena_printf(&a, "\"volumes\":[{\"name\":\"e\",%s}],\"containers\":[{\"name\":\"app\",\"image\":\"i\","
-                                     "\"envFrom\":[{\"secretRef\":{\"name\":\"s\"}}],\"volumeMounts\":[{\"name\":\"e\",%s}]}]",
-                                 cases[i][0], cases[i][1]));
-        world_run(&w, 3000);
-        assert_null(rt_container(&w, "app"));
-        assert_true(api_has_event(&w, i < 4 ? "Failed" : "FailedMount", arena_printf(&a, "%s must be", cases[i][2])));
-    }
-    assert_int_equal(rt_count(&w, "host_path"), 0);
-}
-
 static void config_map_volumes_follow_their_object(void **state)
 {
     (void)state;
@@ -780,7 +757,6 @@ int main(void)
         T(projected_volumes_hold_token_certificate_and_namespace),
         T(a_token_is_for_the_user_of_the_pod),
         T(labels_reach_a_downward_volume),
-        T(a_path_is_not_altered_to_mount_it),
         T(annotations_are_quoted_as_go_does),
         T(paths_are_cleaned_and_the_last_file_of_a_path_wins),
         T(a_path_with_a_nul_keeps_the_pod_from_being_ready_to_start),
