@@ -111,6 +111,37 @@ static void stranded_by_power_cut(void)
     strand_pod(true);
 }
 
+/* It is on the upgraded node, and never becomes ready. */
+static void start_child(const char *name, const char *annotations, const char *restart_policy)
+{
+    EXPECT(owner_apply(
+        pod_path(name),
+        sim_text("apiVersion: v1\nkind: Pod\nmetadata: {name: %s, annotations: {%s},\n"
+                 "  ownerReferences: [{apiVersion: v1, kind: Pod, name: parent, uid: \"%s\", "
+                 "controller: true}]}\n"
+                 "spec: {nodeName: node4, restartPolicy: %s, readinessGates: [{conditionType: "
+                 "never}],\n  containers: [{name: main, image: \"app:1\"}]}",
+                 name, annotations, field(pod_path("parent"), "metadata.uid"), restart_policy)));
+}
+
+/* A controller can also have pods that count for no trial. */
+static void not_stranded(void)
+{
+    upgrading_begin(2);
+    upgrading_start_pod("parent", WORKER2, NULL, "", "");
+    upgrading_hold(WORKER2, true);
+    upgrading_create("it", NEW_RELEASE, ONLY_WORKERS "trialSeconds: 200");
+    WITHIN(STAGING_S + 2 * NODE_S, upgrading_nodes("it", "^node4=Upgraded node5=Trial$"));
+    start_child("server", "", "Always");
+    start_child("task", "", "Never");
+    start_child("exempt", "machine.keelson.dev/trial-exempt: \"true\"", "Always");
+    WITHIN(200 + NODE_S, upgrading_is("it", "Failed", "^node5: rolled back", ""));
+    WITHIN(90, upgrading_cordoned("") ?: upgrading_left_no_request());
+    EXPECT(matches(events_of("node5"), "PodMovedBack [^\n]*default/server"));
+    EXPECT(equals(field(pod_path("task"), "status.phase"), "Running"));
+    EXPECT(equals(field(pod_path("exempt"), "status.phase"), "Running"));
+}
+
 static void take_turns(void)
 {
     upgrading_begin(2);
@@ -312,6 +343,7 @@ const struct scenario upgrade_scenarios[] = {
     {"upgrade/rolled-back", FOUR_NODES, rolled_back},
     {"upgrade/stranded-pod", FOUR_NODES, stranded_pod},
     {"upgrade/stranded-by-power-cut", FOUR_NODES, stranded_by_power_cut},
+    {"upgrade/not-stranded", FOUR_NODES, not_stranded},
     {"upgrade/take-turns", FOUR_NODES, take_turns},
     {"upgrade/deleted-by-force", FOUR_NODES, deleted_by_force},
     {"upgrade/paused-on-trial", FOUR_NODES, paused_on_trial},

@@ -20,6 +20,11 @@ static bool is_exempt(const struct json *object)
                   "true");
 }
 
+bool node_workload_pod_counts(struct arena *a, const struct json *pod)
+{
+    return trial_workload_of(a, pod) && !is_exempt(pod);
+}
+
 struct node_workload *node_workloads_get(struct node_workloads *all, const struct json *reference)
 {
     struct arena *a = plan_arena(all->plan);

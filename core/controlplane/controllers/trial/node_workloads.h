@@ -41,6 +41,8 @@ struct node_workload *node_workloads_get(struct node_workloads *all, const struc
  * `min_desired` pods. False: it is exempt, or it or an owner is deleted. */
 bool node_workload_resolve(struct node_workloads *all, struct node_workload *w,
                            int64_t min_desired);
+/* False if it runs to completion or is exempt, whatever the other pods of its controller are. */
+bool node_workload_pod_counts(struct arena *a, const struct json *pod);
 /* Of a resolved workload, since this entry of a baseline. */
 bool node_workload_is_unedited(const struct node_workload *w, const struct json *entry);
 /* Of a resolved workload. False if a cordon or a taint keeps its drained pods off the node. */

@@ -65,6 +65,7 @@ static bool check_pod(void *ctx, struct object *o)
     const int64_t created_ms = time_text_ms(json_path_str(pod, "metadata.creationTimestamp"), 0);
     s->pass->arena->failed |= !pod;
     if (created_ms < s->drain_start_ms || health_pod_is_ready(pod) ||
+        !node_workload_pod_counts(&scratch, pod) ||
         (node[0] && !is_changed(s, upgrade_node_find(s->pass, node))))
         return true;
     if (!node[0] || o->deleting) {
