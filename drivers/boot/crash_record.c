@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "drivers/boot/efi_boot.h"
 #include "drivers/boot/sysfs.h"
 #include "drivers/boot/tool.h"
 #include "kernel-glue/boot/disks.h"
@@ -26,21 +27,34 @@ static int load(const char *module, const char *parameter, struct err *err)
     return tool_run_logged(argv, err) == 0 ? 0 : -E_IO;
 }
 
+static void load_efi_store(void)
+{
+    struct err err = {0};
+    if (load("efi-pstore", NULL, &err) < 0)
+        log_info("kernel panics are not stored in EFI variables: %s", err.text);
+}
+
+/* A machine that panics in every boot would otherwise fill its firmware's storage. */
 int crash_record_start(struct err *err)
 {
-    return file_exists(FILE_HERE, "/sys/firmware/efi") ? load("efi-pstore", NULL, err) : 0;
+    if (!file_exists(FILE_HERE, "/sys/firmware/efi") || efi_boot_has_crash_dump())
+        return 0;
+    return load("efi-pstore", NULL, err);
 }
 
 /* It stays mounted, because another process may be reading it. */
 int crash_record_mount(struct err *err)
 {
+    load_efi_store();
     int rc = disks_mount("pstore", "pstore", CRASH_RECORD_DIR, false, NULL, err);
     return rc == -E_BUSY ? 0 : rc;
 }
 
 int crash_record_prepare(struct err *err)
 {
-    return load("softdog", "soft_panic=1", err);
+    int rc = load("softdog", "soft_panic=1", err);
+    load_efi_store();
+    return rc;
 }
 
 static void read_panic(const char *path, char reason[REASON_BYTES])

@@ -10,11 +10,13 @@
 
 #define CRASH_RECORD_DIR "/sys/fs/pstore"
 
-/* Has panics recorded in EFI variables from now on, if the machine has UEFI. */
+/* Has panics recorded in EFI variables from now on, if the machine has UEFI and they hold no
+ * earlier one. */
 int crash_record_start(struct err *err) MUST_CHECK;
-/* Mounts pstore at that directory. */
+/* Mounts pstore at that directory, and has panics recorded in any case. */
 int crash_record_mount(struct err *err) MUST_CHECK;
-/* Loads the software watchdog, which panics when it expires. */
+/* Loads the software watchdog, which panics when it expires, and has panics recorded in any case.
+ * Fails if there is no software watchdog. */
 int crash_record_prepare(struct err *err) MUST_CHECK;
 /* Appends a description, or nothing. Records outside EFI variables count if they are not older
  * than since_s. */

@@ -16,6 +16,7 @@
 #define GLOBAL    "-8be4df61-93ca-11d2-aa0d-00e098032b8c"
 #define SECURITY  "-d719b2cb-3d3a-4596-a3bc-dad00e67656f"
 #define LOADER    "-4a67b082-0a4c-41cf-b6c7-440b29bb8c4f"
+#define CRASH     "-cfc8fc79-be2e-4ddc-97f0-9f98bfe298a0"
 
 enum { ARENA_BYTES = 4 << 20, ATTRIBUTE_BYTES = 4, NODE_HEADER = 4 };
 enum node { /* type << 8 | subtype */
@@ -142,13 +143,22 @@ bool efi_boot_is_secure(void)
     return file_exists(FILE_HERE, EFI_DB_FILE);
 }
 
-/* The default is that of core/machine/boot_slots/variables.c. Both texts are UTF-16. */
-static bool boots_once(struct arena *a)
+bool efi_boot_has_crash_dump(void)
 {
-    const struct str afterwards = variable(a, "LoaderEntryDefault" LOADER);
-    const struct str selected = variable(a, "LoaderEntrySelected" LOADER);
-    return selected.n && str_starts(afterwards, STR("k\0e\0e\0l\0s\0o\0n\0-\0")) &&
-           !str_eq(afterwards, selected);
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, ARENA_BYTES);
+    if (disks_mount("efivarfs", "efivarfs", VARIABLES, true, NULL, NULL) < 0)
+        return false; /* efi_boot_read reports that */
+    const bool found = *sysfs_list(&a, VARIABLES "/dump-type0-*" CRASH) != NULL;
+    (void)!disks_detach(VARIABLES); /* or efi_boot_read does */
+    return found;
+}
+
+/* The default is that of core/machine/boot_slots/variables.c. */
+bool efi_boot_is_one_shot(struct str selected, struct str by_default, struct str entries)
+{
+    return selected.n && str_starts(by_default, STR("k\0e\0e\0l\0s\0o\0n\0-\0")) &&
+           !str_eq(by_default, selected) && str_find(entries, by_default) >= 0;
 }
 
 int efi_boot_read(struct efi_boot *ret_boot, struct err *err)
@@ -164,7 +174,10 @@ int efi_boot_read(struct efi_boot *ret_boot, struct err *err)
         struct str guid = variable(&a, "LoaderDevicePartUUID" LOADER);
         for (size_t i = 0; i < GPT_GUID_TEXT - 1 && 2 * i < guid.n; i++)
             boot.partition_guid[i] = (char)tolower((unsigned char)guid.p[2 * i]);
-        boot.counted = variable(&a, "LoaderBootCountPath" LOADER).n > 0 || boots_once(&a);
+        boot.counted = variable(&a, "LoaderBootCountPath" LOADER).n > 0 ||
+                       efi_boot_is_one_shot(variable(&a, "LoaderEntrySelected" LOADER),
+                                            variable(&a, "LoaderEntryDefault" LOADER),
+                                            variable(&a, "LoaderEntries" LOADER));
         struct str current = variable(&a, "BootCurrent" GLOBAL);
         if (current.n == 2) {
             STR_MUST_FORMAT(name, sizeof name, "Boot%04X" GLOBAL,

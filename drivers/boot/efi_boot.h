@@ -51,6 +51,11 @@ enum { EFI_ENTRIES_MAX_BYTES = 32 << 10 };
 bool efi_boot_is_secure(void);
 /* Mounts efivarfs for a moment. Succeeds with an empty result on a machine without UEFI. */
 int efi_boot_read(struct efi_boot *ret_boot, struct err *err) MUST_CHECK;
+/* Whether the variables hold the record of a kernel panic. Mounts efivarfs for a moment too. */
+bool efi_boot_has_crash_dump(void);
+/* Whether the next boot returns to another entry, according to systemd-boot's variables in UTF-16.
+ * A default that an earlier installation has left in the firmware names no entry. */
+bool efi_boot_is_one_shot(struct str selected, struct str by_default, struct str entries);
 /* From an EFI_LOAD_OPTION. Unknown if it is malformed, or names another partition or a network. */
 struct disk_place efi_boot_parse_option(struct str option, const char *partition_guid);
 /* From a device's resolved directory in /sys. */

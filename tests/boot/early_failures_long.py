@@ -18,19 +18,22 @@ NOT_COUNTED = "Error opening boot entry|Failed to rename"  # systemd-boot
 
 @incidents.allowed("Kernel panic")
 def panic_before_ready(n: Node) -> None:
-    """a kernel panic before the node is Ready is logged"""
+    """a kernel panic before the node is Ready is logged, and its repetition takes no more room in the firmware"""
     n.stop()
     with mock.patch.dict(os.environ, APPEND=os.environ["APPEND"] + " unknown_nmi_panic loglevel=7 panic=1"):
         n.power_on()
-    n.wait(r"virtio_blk .*\[vda\]")
-    n.monitor("nmi")
-    position = n.wait("Kernel panic").end()
+    position = 0
+    for _ in range(2):
+        position += n.wait(r"virtio_blk .*\[vda\]", after=position).end()
+        n.monitor("nmi")
+        position += n.wait("Kernel panic", after=position).end()
     assert not re.search(r"boot ms: .*Ready \d+", n.console()[:position]), "the panic came too late"
     n.wait_ready(after=position)
     logs = "/api/v1/nodes/node1/proxy/logs/"
     until(lambda: n.api().text(logs + "?query=setup"), lambda log: "the kernel crashed at" in log)
     before = n.api().text(logs + "?query=kernel&boot=-1")
     assert "Kernel panic - not syncing: NMI" in before, before[-3000:]
+    same(n.api().text(logs + "?query=setup").count("the kernel crashed at"), 1)
 
 
 def activate_uncounted(n: Node, fault: str = "") -> tuple[str, str, int]:

@@ -78,6 +78,18 @@ static void an_entry_that_says_nothing_rules_nothing_out(void **state)
     }
 }
 
+#define ENTRY(generation) "k\0e\0e\0l\0s\0o\0n\0-\0" generation "\0\0\0"
+
+static void the_default_of_an_earlier_installation_makes_no_boot_a_trial(void **state)
+{
+    const struct str entries = STR(ENTRY("2") ENTRY("1"));
+    (void)state;
+    assert_true(efi_boot_is_one_shot(STR(ENTRY("2")), STR(ENTRY("1")), entries));
+    assert_false(efi_boot_is_one_shot(STR(ENTRY("1")), STR(ENTRY("1")), entries));
+    assert_false(efi_boot_is_one_shot(STR(ENTRY("2")), STR(ENTRY("7")), entries));
+    assert_false(efi_boot_is_one_shot(STR(ENTRY("2")), STR(""), entries));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -85,6 +97,7 @@ int main(void)
         cmocka_unit_test(controllers_are_compared_through_bridges),
         cmocka_unit_test(other_sata_ports_are_unlikely),
         cmocka_unit_test(an_entry_that_says_nothing_rules_nothing_out),
+        cmocka_unit_test(the_default_of_an_earlier_installation_makes_no_boot_a_trial),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
