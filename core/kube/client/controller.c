@@ -39,6 +39,7 @@ struct key_state {
 /* Of the write that ended a key's last plan. */
 struct failure {
     const char *method;
+    bool transient;
     char message[];
 };
 
@@ -215,13 +216,18 @@ static void run_finish(struct run *r)
 
 static void perform(struct run *r);
 
+static bool is_transient(int status)
+{
+    return status == 0 || status == 429 || status == 503 || status == 504;
+}
+
 /* status: of the response, or 0. A write that the API refuses says nothing about the others up to
  * the next barrier, which may be for other namespaces. Were they dropped, they would never be sent. */
 static void fail(struct run *r, int rc, int status)
 {
     if (r->rc == 0)
         r->rc = rc;
-    if (status == 0 || status == 429 || status == 503 || status == 504)
+    if (is_transient(status))
         r->next = NULL;
 }
 
@@ -251,16 +257,17 @@ static int64_t revision_of(struct str body)
 }
 
 /* Out of memory: the next reconcile is told nothing. */
-static void remember_failure(struct run *r, const struct plan_write *w, const char *message)
+static void remember_failure(struct run *r, const struct plan_write *w, const struct client_reply *reply)
 {
     struct map *all = &r->controller->failures;
-    size_t n = strlen(message) + 1;
+    size_t n = strlen(reply->message) + 1;
     struct failure *f = mem_alloc(sizeof *f + n);
     void *old = NULL;
     if (!f)
         return;
     f->method = w->method; /* a literal */
-    memcpy(f->message, message, n);
+    f->transient = is_transient(reply->status);
+    memcpy(f->message, reply->message, n);
     if (map_set(all, str_of(r->key), f, &old) < 0)
         mem_free(f);
     mem_free(old);
@@ -328,7 +335,7 @@ static void on_written(void *ctx, const struct client_reply *reply)
             log_warn("%s %s: %s %s: %s", r->controller->name, r->key, w->method, w->path,
                      reply->message);
         if (r->rc == 0 && !expected) {
-            remember_failure(r, w, reply->message);
+            remember_failure(r, w, reply);
             if (w->failed_event || rejected(reply))
                 record_failure(r->controller, w->failed_event ? w->failed_event : r->plan.failed_event, reply->message);
         }
@@ -446,6 +453,7 @@ static void work(void *ctx, const char *key)
     const struct failure *f = map_get(&c->failures, str_of(key));
     if (f) {
         r->plan.failed_method = f->method;
+        r->plan.transient = f->transient;
         r->plan.failure = arena_strdup(&r->arena, f->message);
     }
     r->rc = c->reconcile(c->ctx, r->key, &r->arena, &r->plan, &err);

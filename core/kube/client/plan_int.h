@@ -37,6 +37,7 @@ struct plan {
     int64_t requeue_ms;
     int64_t now_ns;
     const char *failed_method, *failure; /* of the key's last plan, or NULL */
+    bool transient;                      /* likewise */
 };
 
 void plan_init(struct plan *p, struct arena *a, int64_t now_ns);

@@ -13,4 +13,7 @@ void plan_may_be_refused(struct plan *p);
  * what the reconcile has reserved. A plan has one. */
 void plan_on_failure(struct plan *p, void (*fn)(void *ctx, const char *key));
 
+/* Whether plan_failure says only that the API server was busy or out of reach. */
+bool plan_failure_is_transient(const struct plan *p);
+
 #endif

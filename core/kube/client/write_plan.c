@@ -121,6 +121,11 @@ const char *plan_failure(const struct plan *p, const char *method)
     return p->failure && cstr_eq(p->failed_method, method) ? p->failure : NULL;
 }
 
+bool plan_failure_is_transient(const struct plan *p)
+{
+    return p->transient;
+}
+
 int64_t plan_now_s(const struct plan *p)
 {
     return p->now_ns / 1000000000;

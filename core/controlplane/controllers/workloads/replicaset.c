@@ -2,6 +2,7 @@
  * ReplicaSet and ReplicationController: as many pods as spec.replicas says, made from spec.template.
  * Source: kubernetes.io, "ReplicaSet"; the order in which pods are given up is upstream's.
  */
+#include "kube/client/plan_outcome.h"
 #include "lib/codec/condition.h"
 #include "lib/codec/json_index.h"
 #include "controlplane/controllers/workloads/owned_pods.h"
@@ -46,12 +47,12 @@ static void set_count(struct arena *a, struct json *status, const char *key, int
 }
 
 /* Why there are not as many pods as there should be: what the API said when one was made or
- * deleted, the first time. */
+ * deleted, the first time. So a busy server does not count: it would hide a lasting cause. */
 static void set_failure(struct arena *a, struct plan *p, struct json *status, int64_t diff,
                         const char *failure)
 {
     const bool present = condition_list_find(json_get(status, "conditions"), "ReplicaFailure");
-    if (failure && !present) {
+    if (failure && !present && !plan_failure_is_transient(p)) {
         const struct condition_update update = {
             .type = "ReplicaFailure", .status = "True",
             .reason = diff < 0 ? "FailedCreate" : "FailedDelete", .message = failure,

@@ -172,6 +172,23 @@ static void a_terminating_namespace_is_no_failure(void **state)
     assert_string_equal(f.events, "");
 }
 
+static void a_busy_server_does_not_hide_the_cause(void **state)
+{
+    (void)state;
+    unit_open(&f);
+    unit_start(&f, replicaset_start);
+    unit_list(&f, "/apis/apps/v1/replicasets", 100, SET("r", "1", ""));
+    unit_list(&f, "/api/v1/pods", 100, "");
+    answer("PUT", STATUS, "", DONE);
+    answer("POST", PODS, "", 503, "{\"kind\":\"Status\",\"reason\":\"ServiceUnavailable\",\"message\":\"busy\"}");
+    unit_pass(&f, 10);
+    assert_null(strstr(unit_write(&f, "PUT", STATUS)->body, "ReplicaFailure"));
+    answer("PUT", STATUS, "", DONE);
+    answer("POST", PODS, "", 403, "{\"kind\":\"Status\",\"reason\":\"Forbidden\",\"message\":\"a quota\"}");
+    unit_pass(&f, 20);
+    answer("PUT", STATUS, "\"message\":\"a quota\"", DONE);
+}
+
 #define WITH_SIDECAR(name, restarts)                                                                                 \
     "{\"metadata\":{\"name\":\"" name "\",\"namespace\":\"ns\",\"uid\":\"" name "\",\"labels\":{\"app\":\"r\"},"         \
     "\"ownerReferences\":[{\"controller\":true,\"uid\":\"u-r\"}]},\"spec\":{\"initContainers\":[{\"name\":\"s\","          \
@@ -233,6 +250,7 @@ int main(void)
         T(ages_are_compared_on_a_logarithmic_scale),
         T(terminating_pods_are_counted),
         T(a_terminating_namespace_is_no_failure),
+        T(a_busy_server_does_not_hide_the_cause),
         T(generated_names_fit_a_host_name),
         T(large_pods_are_made_in_several_reconciles),
         T(a_rejected_status_is_told_of),
