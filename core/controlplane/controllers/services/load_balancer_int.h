@@ -109,6 +109,8 @@ bool pool_shares_allow(struct balancer_job *j, const struct json *ranges, uint8_
 /* Whether a namespace may take all free addresses of the pool that it requests. */
 bool pool_shares_cover_requests(struct balancer_job *j, const char *namespace,
                                 const struct json *ranges, uint8_t family);
+/* Whether the pool keeps its last addresses for the Service's namespace. */
+bool pool_shares_reserved_for(struct balancer_job *j, const struct json *ranges, uint8_t family);
 
 /* ---- node_addresses.c ---- */
 int node_addresses_start(struct balancers *u) MUST_CHECK;

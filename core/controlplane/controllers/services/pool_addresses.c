@@ -19,6 +19,7 @@ struct choice { /* of one family's address */
     bool keeping;     /* the Service has it already */
     bool named;       /* it may come from a pool that is onRequest */
     bool taken;
+    bool overrules_all;         /* no request keeps it from an address */
     const char *conflict;       /* with whom and why, for `only` */
     const char *withheld;       /* a sentence on the first address that is not for Services */
     const char *over_share;     /* a pool that withheld an address from this namespace */
@@ -102,7 +103,7 @@ static bool is_claimed(struct choice *c, const char *text)
     char token[LB_TOKEN_BYTES];
     cache_index_each(services, LB_INDEX, balancer_token(LB_HOLDS, str_of(text), token), note_holder,
                      &h);
-    if (!*c->only && !h.other) {
+    if (!*c->only && !h.other && !c->overrules_all) {
         cache_index_each(services, LB_INDEX, balancer_token(LB_REQUESTS, str_of(text), token),
                          note_holder, &h);
         if (h.other && c->overruled && cstr_eq(h.other->namespace, c->overruled))
@@ -238,6 +239,11 @@ static bool try_pool(void *ctx, struct object *o)
         !pool_shares_cover_requests(c->job, c->requester, ranges, c->family)) {
         c->overruled = c->requester;
         found = take_of_ranges(c, ranges);
+    }
+    if (!found && c->requester && pool_shares_reserved_for(c->job, ranges, c->family)) {
+        c->overrules_all = true; /* several namespaces can request all, each within its share */
+        found = take_of_ranges(c, ranges);
+        c->overrules_all = false;
     }
     if (found && takes_more(c) && !pool_shares_allow(c->job, ranges, c->family)) {
         c->over_share = o->name;

@@ -109,3 +109,9 @@ bool pool_shares_cover_requests(struct balancer_job *j, const char *namespace,
     const struct usage u = usage_of(j, namespace, ranges, family);
     return !u.requested || may_take_one(u.size, u.held + u.requested - 1, u.free - u.requested + 1);
 }
+
+bool pool_shares_reserved_for(struct balancer_job *j, const struct json *ranges, uint8_t family)
+{
+    const struct usage u = usage_of(j, j->object->namespace, ranges, family);
+    return !u.held && u.size > SMALL_POOL;
+}

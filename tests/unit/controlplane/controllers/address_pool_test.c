@@ -180,6 +180,22 @@ static void a_service_whose_status_is_refused_holds_up_no_other(void **state)
     expect_written("\"ip\":\"192.0.2.3\"", true);
 }
 
+/* The requests stay open, because they are for a pool that does not exist. */
+static void two_namespaces_block_no_pool_with_requests(void **state)
+{
+    CLEANUP_BUF struct buf services = {.max_bytes = 64 * 1024};
+    (void)state;
+    buf_puts(&services, SERVICE("", ""));
+    for (int n = 3; n <= 22; n++)
+        buf_printf(&services,
+                   ",{\"metadata\":{\"name\":\"r%d\",\"namespace\":\"%s\",\"uid\":\"u%d\","
+                   "\"annotations\":{\"metallb.io/address-pool\":\"none\"}},\"spec\":{\"type\":"
+                   "\"LoadBalancer\",\"loadBalancerIP\":\"192.0.2.%d\",\"ports\":[{\"port\":80}]}}",
+                   n, n <= 12 ? "b" : "c", n, n);
+    start(POOL("192.0.2.3-192.0.2.22"), buf_cstr(&services));
+    expect_written("\"ip\":\"192.0.2.3\"", true);
+}
+
 #define T(f) cmocka_unit_test_teardown(f, stop)
 int main(void)
 {
@@ -191,6 +207,7 @@ int main(void)
         T(an_external_ip_cannot_be_requested),
         T(large_services_with_the_same_sharing_key_stop_no_other),
         T(a_service_whose_status_is_refused_holds_up_no_other),
+        T(two_namespaces_block_no_pool_with_requests),
         T(the_virtual_ip_cannot_be_requested),
         T(a_requested_node_serves_the_service_itself),
         T(an_address_that_a_node_gets_later_is_kept_and_reported),
