@@ -2,8 +2,8 @@
  * The endpoints of the Service kube-system/kube-dns, for service proxies other than ours.
  *
  * Every Node is an endpoint, with its first IPv4 InternalIP and CLUSTER_DNS_SOCKET_PORT. It is
- * ready if the Node is Ready, serves DNS there, and is not behind NAT. The others are listed too,
- * because the servers take the list as the nodes that may query them.
+ * ready if the Node is Ready and serves DNS there; behind NAT, only if no other is. The others are
+ * listed too, because the servers take the list as the nodes that may query them.
  */
 #ifndef CLIENT_DNS_ENDPOINTS_H
 #define CLIENT_DNS_ENDPOINTS_H

@@ -15,18 +15,20 @@
 #define NAMESPACE "kube-system"
 #define SERVICE   "kube-dns"
 #define INDEX     "dns-slice"
+#define REACHABLE "reachable" /* in INDEX, beside the names of slices */
 
 enum { SLICES = 16, SLICE_ENDPOINTS_MAX = 1000, NAME_BYTES = 32 };
 
 struct dns_endpoints {
     struct ctl_unit unit;
     struct cache *nodes, *services, *slices;
+    bool had_reachable; /* at the last change of a Node */
 };
 
 struct endpoint {
     const char *node;
     struct net_addr addr; /* family 0: the node is no endpoint */
-    bool ready;
+    bool ready, behind_nat;
 };
 
 static const char *slice_name(uint64_t number, char name[NAME_BYTES])
@@ -35,19 +37,13 @@ static const char *slice_name(uint64_t number, char name[NAME_BYTES])
     return name;
 }
 
-static void index_slice(const struct json *node, void (*emit)(void *, const char *), void *arg)
-{
-    char name[NAME_BYTES];
-    emit(arg, slice_name(str_hash_stable(json_path_str(node, "metadata.name")), name));
-}
-
 static struct endpoint endpoint_of(const struct json *node)
 {
     const struct json *annotations = json_path(node, "metadata.annotations");
     const struct str served = json_str(json_get(annotations, DNS_SERVED_ANNOTATION));
     struct endpoint e = {.ready = served.n && condition_is_true(node, "Ready") &&
-                                  !json_get(annotations, NODE_BEHIND_NAT) &&
-                                  str_eq(served, json_path_str(node, "status.nodeInfo.osImage"))};
+                                  str_eq(served, json_path_str(node, "status.nodeInfo.osImage")),
+                         .behind_nat = json_get(annotations, NODE_BEHIND_NAT)};
     struct net_addr addr;
     for (const struct json *j = json_first(json_path(node, "status.addresses"));
          j && !e.addr.family; j = j->next)
@@ -56,6 +52,20 @@ static struct endpoint endpoint_of(const struct json *node)
             !net_addr_is_local(&addr) && addr.ip[0] < 224) /* the API refuses these */
             e.addr = addr;
     return e;
+}
+
+static void index_slice(const struct json *node, void (*emit)(void *, const char *), void *arg)
+{
+    char name[NAME_BYTES];
+    emit(arg, slice_name(str_hash_stable(json_path_str(node, "metadata.name")), name));
+    const struct endpoint e = endpoint_of(node);
+    if (e.addr.family && e.ready && !e.behind_nat)
+        emit(arg, REACHABLE);
+}
+
+static bool has_reachable(const struct dns_endpoints *d)
+{
+    return cache_index_count(d->nodes, INDEX, REACHABLE) > 0;
 }
 
 struct members {
@@ -127,8 +137,10 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     }
     qsort(m.at, m.count, sizeof *m.at, by_node);
     struct json *slice = slice_new(a, DNS_SLICES_MANAGER, "Service", service, key, "IPv4");
-    for (size_t i = 0; i < m.count && i < SLICE_ENDPOINTS_MAX; i++)
+    for (size_t i = 0; i < m.count && i < SLICE_ENDPOINTS_MAX; i++) {
+        m.at[i].ready &= !m.at[i].behind_nat || !has_reachable(d);
         put_endpoint(a, json_array_at(a, slice, "endpoints"), &m.at[i]);
+    }
     put_port(a, slice, "dns", "UDP");
     put_port(a, slice, "dns-tcp", "TCP");
     slice_write(p, d->slices, slice, 0);
@@ -137,14 +149,19 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
 
 static void node_changed(void *unit, struct object *old, struct object *new)
 {
+    struct dns_endpoints *d = unit;
     CLEANUP_ARENA struct arena a;
     char name[NAME_BYTES];
     arena_init(&a, LIMIT_REQUEST_ARENA);
     const struct endpoint before = endpoint_of(object_read(old, &a)),
                           now = endpoint_of(object_read(new, &a));
-    if (a.failed || before.ready != now.ready || !net_addr_same_ip(&before.addr, &now.addr))
-        controller_enqueue(((struct ctl_unit *)unit)->controller,
+    if (a.failed || before.ready != now.ready || before.behind_nat != now.behind_nat ||
+        !net_addr_same_ip(&before.addr, &now.addr))
+        controller_enqueue(d->unit.controller,
                            slice_name(str_hash_stable(str_of((new ? new : old)->name)), name));
+    for (unsigned i = 0; i < SLICES && d->had_reachable != has_reachable(d); i++)
+        controller_enqueue(d->unit.controller, slice_name(i, name));
+    d->had_reachable = has_reachable(d);
 }
 
 /* Of Services and of slices. */
