@@ -186,9 +186,15 @@ static struct str balanced_ports(const struct port_claims *all, const struct jso
     return here ? reserved : STR("");
 }
 
-/* One that is also a port of its load balancer has no claim of its own. */
-static int list_node_ports(const struct port_claims *all, const struct json *service,
-                           struct str balanced, struct buf *list)
+static bool is_held_by_another_kind(struct port_claims *all, struct str port)
+{
+    const enum port_user holder = port_holders_get(&all->holders, port, now_ms(all));
+    return holder && holder != PORT_BALANCER && holder != PORT_NODE_PORT;
+}
+
+/* One that is also a port of its load balancer has no claim of its own, except to lose. */
+static int list_node_ports(struct port_claims *all, const struct json *service, struct str balanced,
+                           struct buf *list)
 {
     struct map seen = {0};
     char name[PORT_NAME_BYTES];
@@ -198,9 +204,9 @@ static int list_node_ports(const struct port_claims *all, const struct json *ser
     const int rc = port_list_index(balanced, &seen);
     for (const struct json *p = json_first(json_path(service, "spec.ports")); p; p = p->next) {
         const int64_t number = json_path_i64(p, "nodePort", 0);
-        if (number &&
-            !map_has(&seen, str_of(port_name(json_path_cstr(p, "protocol"), number, name))))
-            port_list_add(list, str_of(name));
+        const struct str port = str_of(port_name(json_path_cstr(p, "protocol"), number, name));
+        if (number && (!map_has(&seen, port) || is_held_by_another_kind(all, port)))
+            port_list_add(list, port);
     }
     map_done(&seen, NULL);
     return list->failed ? -E_NOMEM : rc;

@@ -168,6 +168,11 @@ static bool wants(const struct port_holders *h, const struct port *p, enum port_
     return p->claims[user].count > 0;
 }
 
+static bool can_serve(const struct port_holders *h, const struct port *p, enum port_user user)
+{
+    return user == PORT_INGRESS ? p->ingress_listens : wants(h, p, user);
+}
+
 static bool has_claim(const struct port *p)
 {
     for (enum port_user user = PORT_INGRESS; user < PORT_USERS; user++)
@@ -206,7 +211,9 @@ static bool is_adopted(const struct port_holders *h, const struct port *p, enum 
            is_starting(h, now_ms);
 }
 
-static enum port_user choose(const struct port_holders *h, const struct port *p, int64_t now_ms)
+/* The ingress proxy does not try to bind a program's port, so after one it needs no socket. */
+static enum port_user choose(const struct port_holders *h, const struct port *p, bool after_program,
+                             int64_t now_ms)
 {
     const bool denied = p->awaited && is_starting(h, now_ms);
     enum port_user oldest = PORT_NOBODY;
@@ -217,7 +224,7 @@ static enum port_user choose(const struct port_holders *h, const struct port *p,
     if (has_claim(p) && wants(h, p, PORT_PROGRAM))
         return PORT_PROGRAM;
     for (enum port_user user = PORT_INGRESS; user < PORT_USERS; user++)
-        if (wants(h, p, user) && !(user == PORT_BALANCER && denied) &&
+        if ((after_program ? wants : can_serve)(h, p, user) && !(user == PORT_BALANCER && denied) &&
             (!oldest || p->claims[user].created_ms < p->claims[oldest].created_ms))
             oldest = user;
     if (oldest == PORT_BALANCER && (h->sockets_unknown || !port_holders_complete(h, now_ms)))
@@ -225,9 +232,10 @@ static enum port_user choose(const struct port_holders *h, const struct port *p,
     return oldest;
 }
 
-static void assign_if_free(struct port_holders *h, struct port *p, int64_t now_ms)
+static void assign_if_free(struct port_holders *h, struct port *p, bool after_program,
+                           int64_t now_ms)
 {
-    const enum port_user user = p->holder ? PORT_NOBODY : choose(h, p, now_ms);
+    const enum port_user user = p->holder ? PORT_NOBODY : choose(h, p, after_program, now_ms);
     if (user)
         give(h, p, user);
 }
@@ -236,7 +244,7 @@ enum port_user port_holders_get(struct port_holders *h, struct str port, int64_t
 {
     struct port *p = map_get(&h->ports, port);
     if (p)
-        assign_if_free(h, p, now_ms);
+        assign_if_free(h, p, false, now_ms);
     return p ? p->holder : PORT_NOBODY;
 }
 
@@ -257,7 +265,8 @@ static void follow_socket(struct port_holders *h, struct port *p, int64_t now_ms
 static bool may_return(const struct port_holders *h, const struct port *p, int64_t now_ms)
 {
     if (p->holder == PORT_INGRESS)
-        return !h->ingress_known;
+        return !h->ingress_known ||
+               (wants(h, p, PORT_INGRESS) && now_ms - p->left_ms < PORT_GRACE_MS);
     if (p->holder != PORT_PROGRAM && p->holder != PORT_HOST_PORT)
         return false;
     if (h->stopping)
@@ -270,15 +279,16 @@ static bool may_return(const struct port_holders *h, const struct port *p, int64
 static void settle_port(struct port_holders *h, struct port *p, int64_t now_ms)
 {
     follow_socket(h, p, now_ms);
-    if (p->holder && wants(h, p, p->holder)) {
-        give(h, p, p->holder == PORT_PROGRAM && !has_claim(p) ? PORT_NOBODY : p->holder);
+    const bool of_program = p->holder == PORT_PROGRAM;
+    if (p->holder && can_serve(h, p, p->holder)) {
+        give(h, p, of_program && !has_claim(p) ? PORT_NOBODY : p->holder);
         return;
     }
     if (p->holder && p->left_ms < 0)
         p->left_ms = now_ms;
     if (p->holder && !may_return(h, p, now_ms))
         give(h, p, PORT_NOBODY);
-    assign_if_free(h, p, now_ms);
+    assign_if_free(h, p, of_program, now_ms);
 }
 
 void port_holders_settle(struct port_holders *h, int64_t now_ms)

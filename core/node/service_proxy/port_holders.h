@@ -5,6 +5,7 @@
  *  2. A program or hostPort that stops keeps it for PORT_GRACE_MS, and for PORT_START_MS after the
  *     node's start, since it may be restarting. While the node shuts down, it has no limit.
  *  3. A free port goes to a program that listens on it, and otherwise to the oldest claim.
+ *  4. The ingress proxy holds a port that it cannot bind for at most PORT_GRACE_MS.
  *
  * Programs, which include host-network pods and Keelson's other processes, make no claims: they are
  * known by their sockets. Users of one kind are not told apart, since the scheduler, the API server

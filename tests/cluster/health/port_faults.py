@@ -74,6 +74,8 @@ class User:
 
 BALANCER = User("balancer", lambda h: objects(h, backend("balancer"), service("balancer", "LoadBalancer", port=PORT, nodePort=30081)),
                 f"the Service default/balancer does not get all its ports: Port TCP/{PORT} is")
+BOTH = User("both", lambda h: objects(h, backend("both"), service("both", "LoadBalancer", port=PORT, nodePort=PORT)),
+            f"the Service default/both does not get all its ports: Port TCP/{PORT} is")
 LOST = f"does not get port TCP/{PORT}"
 NODE_PORT = User("nodeport", lambda h: objects(h, backend("nodeport"), service("nodeport", "NodePort", nodePort=PORT)),
                  f"node1: Service default/nodeport {LOST}")
@@ -145,6 +147,7 @@ PORT_FAULTS = [
     conflict(BALANCER, HOST),
     conflict(HOST, INGRESS),
     conflict(HOST, NODE_PORT),
+    conflict(HOST, BOTH),
     conflict(INGRESS, HOST_PORT),
     conflict(HOST_PORT, INGRESS),
     upgraded(BALANCER, INGRESS),

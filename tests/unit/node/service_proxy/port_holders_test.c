@@ -171,6 +171,25 @@ static void who_served_under_an_older_release_stays(void **state)
     }
 }
 
+/* A socket on loopback does that, and is in no other's way. */
+static void an_ingress_proxy_that_cannot_bind_holds_no_port(void **state)
+{
+    const struct port_claim unbound = {PORT_INGRESS, "old", 1, .listens = false};
+    (void)state;
+    for (int after_program = 0; after_program < 2; after_program++) {
+        start(NULL);
+        program = after_program;
+        assert_int_equal(port_holders_claim(&holders, PORT, &unbound), 0);
+        come(PORT_BALANCER, 2);
+        if (after_program) {
+            assert_int_equal(holder_after(0), PORT_PROGRAM);
+            leave(PORT_PROGRAM);
+            assert_int_equal(holder_after(PORT_GRACE_MS), PORT_INGRESS); /* it may try */
+        }
+        assert_int_equal(holder_after(after_program ? PORT_GRACE_MS : 0), PORT_BALANCER);
+    }
+}
+
 static int setup(void **state)
 {
     (void)state;
@@ -194,6 +213,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(it_does_so_across_a_restart, setup, teardown),
         cmocka_unit_test_setup_teardown(age_breaks_a_tie_on_a_new_node, setup, teardown),
         cmocka_unit_test_setup_teardown(who_served_under_an_older_release_stays, setup, teardown),
+        cmocka_unit_test_setup_teardown(an_ingress_proxy_that_cannot_bind_holds_no_port, setup,
+                                        teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
