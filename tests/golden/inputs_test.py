@@ -207,6 +207,20 @@ def missing_fixes_are_named_and_stop_a_release(w: World) -> None:
     assert w.lock.read_text() == pinned
 
 
+def a_clone_builds_without_the_lists_of_sid(w: World) -> None:
+    """Many mirrors lack sid, and its keys change before an old system's keyring does."""
+    signed = w.mirror / "dists/sid/InRelease"
+    w.gpg("--passphrase=", "--quick-generate-key", "later", "ed25519")
+    signed.write_bytes(w.gpg("--local-user=later", "--clearsign", data=w.gpg("--decrypt", data=signed.read_bytes())))
+    shutil.rmtree(w.dir / "build")  # apt would keep the earlier lists
+    assert "going on without sid" in w.fetches("3.6.6-1")
+    shutil.rmtree(signed.parent)
+    said = w.fetches("3.6.6-1")
+    assert "going on without sid" in said and f"lacks the security fixes {NEW}" in said, said
+    assert NEW in w.run("fetch demo", fails=True, RECORD="new.lock")
+    w.write_suite("sid", "", "")
+
+
 def the_lock_returns_to_stable_when_that_has_caught_up(w: World) -> None:
     w.publish("3.6.6-1+deb13u1", changelog=f"{OLD} {NEW}")
     assert "lacks" not in w.fetches("3.6.6-1+deb13u1", RECORD="new.lock")
@@ -258,5 +272,6 @@ if __name__ == "__main__":
                             a_dropped_version_comes_from_a_directory_or_the_snapshot_archive, an_altered_file_is_never_used,
                             one_command_updates_the_lock, an_altered_npm_package_is_never_used,
                             sid_is_pinned_only_for_fixes_that_stable_lacks, a_clone_builds_when_sid_has_moved_on,
-                            missing_fixes_are_named_and_stop_a_release, the_lock_returns_to_stable_when_that_has_caught_up,
+                            missing_fixes_are_named_and_stop_a_release, a_clone_builds_without_the_lists_of_sid,
+                            the_lock_returns_to_stable_when_that_has_caught_up,
                             one_target_builds_a_release_again_with_current_packages], World(Path(tmp))))
