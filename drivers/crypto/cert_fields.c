@@ -60,17 +60,17 @@ void *cert_fields_extension(const struct cert_fields *c, int nid)
     return X509V3_get_d2i(c->tbs->extensions, nid, NULL, NULL);
 }
 
-/* A known one that is malformed or repeated would otherwise count as absent. */
+/* One of the cluster's kinds that is malformed or repeated would otherwise count as absent. */
 static int check_extensions(const struct cert_fields *c, struct err *err)
 {
     for (int i = 0; i < sk_X509_EXTENSION_num(c->tbs->extensions); i++) {
         X509_EXTENSION *e = sk_X509_EXTENSION_value(c->tbs->extensions, i);
-        if (is_among_known(nid_of(e), KNOWN_COUNT)) {
+        if (is_among_known(nid_of(e), WRITTEN_COUNT)) {
             ASN1_VALUE *value = cert_fields_extension(c, nid_of(e));
             if (!value)
                 return openssl_failed(err, E_BAD_REQUEST, MALFORMED);
             ASN1_item_free(value, type_of(e));
-        } else if (X509_EXTENSION_get_critical(e)) {
+        } else if (X509_EXTENSION_get_critical(e) && !is_among_known(nid_of(e), KNOWN_COUNT)) {
             return err_set(err, E_BAD_REQUEST,
                            "reading a certificate: it has an unsupported critical extension");
         }

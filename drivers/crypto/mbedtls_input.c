@@ -98,8 +98,11 @@ int crypto_key_parse(struct str pem, struct crypto_key **ret_key, struct err *er
             rc = pem_decode(&a, &block, &der);
     if (rc == -E_NOMEM)
         return err_set(err, E_NOMEM, "key: out of memory");
+    const unsigned char *at = bytes_of(der);
     if (private ? is_private_p256(der) : is_public_p256(der))
         rc = load_key(der, private, ret_key, err);
+    else if (private && der.n) /* OpenSSL's PEM reader refuses blank lines */
+        rc = convert_key(d2i_AutoPrivateKey(NULL, &at, (long)der.n), true, ret_key, err);
     else
         rc = convert_key(private ? openssl_read_private_key(pem) : openssl_read_public_key(pem),
                          private, ret_key, err);

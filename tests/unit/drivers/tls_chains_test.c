@@ -589,6 +589,10 @@ static void supplied_certificates_are_read_by_openssl(void **state)
     assert_true(info.is_ca && info.forbids_sub_ca);
     assert_int_equal(parse(LIST(root), &info), 0);
     assert_true(info.is_ca && !info.forbids_sub_ca);
+    /* A policy whose CPS pointer is a UTF8String. Release 0.4.0 accepts that. */
+    const char *policy = "certificatePolicies=DER:301930170602"
+                         "2a033011300f06082b060105050702010c03613a62";
+    assert_int_equal(parse(LIST(CA(.extensions = {policy})), &info), 0);
     assert_int_equal(parse(LIST(CA(.extensions = {"1.2.3=critical,DER:05:00"})), &info),
                      -E_BAD_REQUEST);
     assert_int_equal(parse(LIST(CA(.extensions = {IS_CA})), &info), -E_BAD_REQUEST);
@@ -601,6 +605,20 @@ static void supplied_certificates_are_read_by_openssl(void **state)
     put_certs(&pem, LIST(leaf));
     assert_true(cert_id_format(buf_str(&pem), id));
     assert_string_equal(id, "AQID.AIc");
+}
+
+static void a_key_may_have_blank_lines(void **state)
+{
+    struct buf pem CLEANUP_BUF, spaced CLEANUP_BUF;
+    struct crypto_key *key;
+    (void)state;
+    buf_init(&pem, PEM_BYTES);
+    buf_init(&spaced, PEM_BYTES);
+    put_key(&pem, rsa_root, false);
+    for (struct str rest = buf_str(&pem), line; str_split(&rest, '\n', &line);)
+        buf_printf(&spaced, STR_FMT "\n\n", STR_ARG(line));
+    assert_int_equal(crypto_key_parse(buf_str(&spaced), &key, &err), 0);
+    crypto_key_free(key);
 }
 
 static void supplied_keys_are_read_by_openssl(void **state)
@@ -666,6 +684,7 @@ int main(void)
         cmocka_unit_test(mbedtls_gets_only_certificates_of_the_clusters_form),
         cmocka_unit_test(a_context_changes_its_library_with_its_ca),
         cmocka_unit_test(supplied_certificates_are_read_by_openssl),
+        cmocka_unit_test(a_key_may_have_blank_lines),
         cmocka_unit_test(supplied_keys_are_read_by_openssl),
     };
     return cmocka_run_group_tests(tests, setup, teardown);
