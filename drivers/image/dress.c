@@ -14,6 +14,7 @@
 #include "kernel-glue/abi/path.h"
 
 enum { PATH_BYTES = UNPACK_PATH_BYTES, LINKS = 40, DEPTH = 100, MOVED = 100 * 1000 };
+enum { RESOLVED_DEPTH = 200 }; /* a path takes time by the cube of its depth, and stack in `ensure` */
 enum { FEW_LAYERS = 8 /* looking into each is cheaper than listing their directories */, INDEX_BYTES = 1 << 30 };
 
 struct candidate {
@@ -205,6 +206,14 @@ static const char *name_of(const char *path)
     return slash ? slash + 1 : path;
 }
 
+static unsigned depth_of(const char *path)
+{
+    unsigned n = 0;
+    for (; *path; path++)
+        n += *path == '/';
+    return n;
+}
+
 /* Where a path leads when the image's links are followed; what is not there stays as it is. */
 static int resolve(struct dress *d, const char *path, char ret_at[PATH_BYTES])
 {
@@ -225,6 +234,8 @@ static int resolve(struct dress *d, const char *path, char ret_at[PATH_BYTES])
         }
         if ((rc = join(next, ret_at, part)) < 0)
             return rc;
+        if (depth_of(next) >= RESOLVED_DEPTH)
+            return -E_LIMIT;
         struct seen s = look(d, next);
         ssize_t got = s.what == LINK ? readlinkat(s.fd, "", text, sizeof text - 1) : 0;
         forget(&s);
@@ -501,14 +512,6 @@ static int link_all(struct dress *d)
 }
 
 /* ---- all ---- */
-
-static unsigned depth_of(const char *path)
-{
-    unsigned n = 0;
-    for (; *path; path++)
-        n += *path == '/';
-    return n;
-}
 
 static int dress_one(struct dress *d, const char *path)
 {

@@ -247,6 +247,20 @@ static void an_image_whose_hard_link_has_no_file_is_refused(void **state)
     }
 }
 
+static void a_hard_link_at_an_absurd_depth_is_refused(void **state)
+{
+    struct place *p = *state;
+    char a[IMAGE_DIGEST_TEXT], b[IMAGE_DIGEST_TEXT], path[4002] = "";
+    struct err err = {0};
+    for (size_t i = 0; i < sizeof path - 1; i++)
+        path[i] = i % 2 ? '/' : 'd';
+    const struct tar_make deep[] = {{.name = "long", .type = 'L', .data = path},
+                                    {.name = "x", .type = '1', .link = "usr/lib/libc.so"}, {0}};
+    const char *const ids[] = {layer(p, base, a), layer(p, deep, b)};
+    const struct image_addition add = {.id = a, .diff_ids = ids, .layer_count = 2, .config = STR("{}")};
+    assert_int_equal(image_store_put(p->store, &add, &err), -E_SYNTAX);
+}
+
 static void what_was_removed_in_between_gives_nothing(void **state)
 {
     struct place *p = *state;
@@ -417,6 +431,7 @@ int main(void)
         T(an_image_keeps_every_name),
         MOUNTING(a_hard_link_reaches_into_a_lower_layer),
         MOUNTING(an_image_whose_hard_link_has_no_file_is_refused),
+        MOUNTING(a_hard_link_at_an_absurd_depth_is_refused),
         MOUNTING(what_was_removed_in_between_gives_nothing),
         MOUNTING(nothing_of_it_outlives_the_image),
         MOUNTING(hostile_links_lead_nowhere),
