@@ -245,10 +245,8 @@ static void changed(void *ctx, struct object *old, struct object *new)
             return;
         }
     } else {
-        if (p->object && p->sources && p->state <= POD_RUNNING && was_edited(p->object, new)) {
-            sources_outdate(p);
-            sources_refresh(p);
-        }
+        if (p->object && p->sources && p->state <= POD_RUNNING && was_edited(p->object, new))
+            sources_refresh_all(p);
         if (p->object)
             object_unref(p->object);
         p->object = object_ref(new);

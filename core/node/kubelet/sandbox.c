@@ -4,7 +4,7 @@
 #include "lib/base/assert.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
-#include "node/kubelet/containers/env.h"
+#include "node/kubelet/containers/references.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/network/network.h"
 #include "node/kubelet/network/routes.h"
@@ -316,7 +316,7 @@ bool sandbox_work(struct step *s)
         return true;
     if (p->sandbox->busy || p->sandbox->files_pending || pod_retry_pending(p))
         return false;
-    env_prefetch(s); /* fetched while the sandbox is made */
+    references_prefetch(s); /* fetched while the sandbox is made */
     if (!sandbox_is_running(p) && (wait_for_network(p) || !can_be_made(s, &runtime)))
         return false;
     if (!sandbox_is_running(p))

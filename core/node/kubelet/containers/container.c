@@ -16,6 +16,7 @@
 #include "node/kubelet/containers/container.h"
 #include "node/kubelet/containers/env_file.h"
 #include "node/kubelet/containers/lifecycle.h"
+#include "node/kubelet/containers/references.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/metrics/op_metrics.h"
 #include "node/kubelet/pod.h"
@@ -166,13 +167,21 @@ void container_refresh(struct container *c, void (*next)(struct container *c))
         next(c);
         return;
     }
-    sources_refresh(c->pod);
+    references_refresh(c);
     c->refreshed = next;
     container_resume(c);
 }
 
+/* A pod's first start of its main containers, one after the other, refreshes what they share once. */
+static bool follows_another(const struct container *c)
+{
+    return c->kind == CONTAINER_MAIN && c != c->pod->containers[c->pod->init_count] && !c->image_name &&
+           !c->now.id[0];
+}
+
 void container_begin(struct container *c)
 {
+    sources_outdate(c->pod, follows_another(c) ? SOURCE_FOR_CONTAINER : SOURCE_FOR_POD);
     c->never_ran = false;
     probes_reset(c);
     container_enter(c, CONTAINER_PULLING);
@@ -263,7 +272,6 @@ static void record_exit(struct container *c, const struct runtime_exit *e)
     probes_stop(c);
     loop_timer_cancel(c->pod->node->loop, &c->stop.timer);
     lifecycle_cancel(c);
-    sources_outdate(c->pod);
     i->exited = true;
     i->exit_code = e->code;
     i->signal = e->signal;

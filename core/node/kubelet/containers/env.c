@@ -368,28 +368,3 @@ int env_build(struct step *s, const struct json *container, struct env *ret_env,
         *ret_env = e;
     return rc;
 }
-
-static void want(struct step *s, enum source_kind kind, const struct json *ref)
-{
-    if (ref)
-        sources_prefetch(s->pod, kind, json_path_cstr(ref, "name"));
-}
-
-void env_prefetch(struct step *s)
-{
-    static const char *const lists[] = {"initContainers", "containers"};
-    for (int i = 0; i < 2; i++) {
-        for (struct json *c = json_first(json_get(s->spec, lists[i])); c; c = c->next) {
-            for (struct json *f = json_first(json_get(c, "envFrom")); f; f = f->next) {
-                want(s, SOURCE_CONFIG_MAP, json_get(f, "configMapRef"));
-                want(s, SOURCE_SECRET, json_get(f, "secretRef"));
-            }
-            for (struct json *v = json_first(json_get(c, "env")); v; v = v->next) {
-                want(s, SOURCE_CONFIG_MAP, json_path(v, "valueFrom.configMapKeyRef"));
-                want(s, SOURCE_SECRET, json_path(v, "valueFrom.secretKeyRef"));
-            }
-        }
-    }
-    for (struct json *r = json_first(json_get(s->spec, "imagePullSecrets")); r; r = r->next)
-        want(s, SOURCE_SECRET, r);
-}

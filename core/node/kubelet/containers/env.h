@@ -25,8 +25,5 @@ bool env_get(const struct env *e, struct str name, struct str *ret_value);
 /* The first name that $(NAME) in the text stands for and that has no value, or nothing. */
 struct str env_missing(const struct env *e, struct str text);
 struct str env_expand(struct arena *a, const struct env *e, struct str text);
-/* Asks for every ConfigMap and Secret that the pod's containers name, so that they are there when
- * the containers are made. */
-void env_prefetch(struct step *s);
 
 #endif

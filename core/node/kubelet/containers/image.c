@@ -14,6 +14,7 @@
 #include "node/kubelet/resources/image_gc.h"
 #include "node/kubelet/status/events.h"
 #include "node/kubelet/status/register.h"
+#include "node/kubelet/volumes/sources.h"
 #include "lib/port/probe_image.h"
 #include "kube/registry/cosign.h"
 
@@ -99,6 +100,7 @@ static void pulled(void *ctx, const struct runtime_result *r, const struct runti
 {
     struct pull *u = ctx;
     struct container *c = u->container;
+    sources_outdate(c->pod, SOURCE_FOR_POD); /* a pull can take minutes */
     if (r->rc == 0)
         node_images_refresh(c->pod->node->images);
     if (!container_still_wanted(c)) {
@@ -118,7 +120,7 @@ static void pulled(void *ctx, const struct runtime_result *r, const struct runti
                    u->image, (long long)took / 1000, (long long)took % 1000, (long long)took / 1000,
                    (long long)took % 1000, (long long)image->size_bytes);
         take_image(c, image);
-        container_refresh(c, env_files_fetch); /* a pull can take minutes */
+        container_refresh(c, env_files_fetch);
     }
     pull_free(u);
 }

@@ -7,6 +7,7 @@
 #include "node/kubelet/pod.h"
 #include "node/kubelet/probes/action.h"
 #include "node/kubelet/status/events.h"
+#include "node/kubelet/volumes/sources.h"
 
 enum { POST_START_MS = 24 * 3600 * 1000 };
 
@@ -27,6 +28,7 @@ static void post_start_done(void *ctx, enum action_result result, const char *me
 {
     struct container *c = ctx;
     c->hook = NULL;
+    sources_outdate(c->pod, SOURCE_FOR_POD); /* the next container has waited for the hook */
     if (c->state != CONTAINER_POST_START)
         return;
     if (result == ACTION_SUCCESS) {

@@ -101,7 +101,7 @@ void image_volume_set_up(struct step *s, struct volume *v, const struct json *so
     int64_t wait_ms = v->pull_at_ms - loop_now_ms(v->pod->node->loop);
     if (v->pull_at_ms && wait_ms <= 0) { /* the pull secret may have been corrected meanwhile */
         v->pull_at_ms = 0;
-        sources_refresh(v->pod);
+        sources_refresh_all(v->pod);
     }
     if (wait_ms > 0 || (wait_ms = sources_wait_ms(v->pod)) > 0) {
         pod_wake_after(v->pod, wait_ms);

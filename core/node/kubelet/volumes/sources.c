@@ -10,7 +10,6 @@
 #include "node/kubelet/volumes/volumes.h"
 
 enum { RETRY_FIRST_MS = 500, RETRY_LONGEST_MS = 30 * 1000, KEY_BYTES = 560 };
-enum { CURRENT_MS = 500 }; /* containers that start one after the other share a response */
 
 struct source {
     struct node *node;
@@ -20,7 +19,6 @@ struct source {
     struct object *object;
     int64_t asked_ms, fetched_ms; /* when the newest answer was asked for; -1: none yet */
     int rc;                       /* of that answer */
-    int64_t answered_ms;
     bool unanswered;              /* the last request failed, so that is only the last known state */
     bool polled;                  /* the timer has asked */
     char *message;
@@ -35,13 +33,14 @@ struct hold { /* a pod looks at a source */
     struct pod *pod;
     struct source *source;
     int64_t since_ms;
+    uint64_t refreshed; /* outdated[SOURCE_FOR_CONTAINER] at its last refresh */
     unsigned awaited; /* responses to come until the source is current */
     int64_t stored_version; /* of the pod's offline copy; 0: none; -1: it says that there is no such object */
 };
 
 struct pod_sources { /* from a pod's first hold on */
     struct list holds;
-    int64_t outdated_ms;
+    uint64_t outdated[SOURCE_USES]; /* the number of the last call of sources_outdate for each */
     int64_t wait_until_ms; /* 0: no refresh is under way */
     size_t awaited;        /* holds */
 };
@@ -181,7 +180,6 @@ static void fetched(void *ctx, const struct client_reply *r)
     int old_rc = s->rc;
     s->call = NULL;
     s->polled = false;
-    s->answered_ms = loop_now_ms(s->node->loop);
     s->fetched_ms = s->asked_ms > s->fetched_ms ? s->asked_ms : s->fetched_ms;
     int rc = r->rc == 0 ? take(s, r->body) : r->rc;
     s->unanswered = rc < 0 && rc != -E_NOT_FOUND && rc != -E_FORBIDDEN;
@@ -342,52 +340,71 @@ static bool holds_values(const struct source *s)
     return s->kind == SOURCE_CONFIG_MAP || s->kind == SOURCE_SECRET;
 }
 
-void sources_outdate(struct pod *p)
+void sources_outdate(struct pod *p, enum source_use use)
 {
-    if (p->sources)
-        p->sources->outdated_ms = loop_now_ms(p->node->loop);
+    if (!p->sources)
+        return;
+    p->sources->outdated[SOURCE_FOR_CONTAINER]++;
+    if (use == SOURCE_FOR_POD)
+        p->sources->outdated[SOURCE_FOR_POD] = p->sources->outdated[SOURCE_FOR_CONTAINER];
 }
 
-void sources_refresh(struct pod *p)
+static void refresh(struct hold *h, enum source_use use)
 {
-    struct pod_sources *all = p->sources;
-    const int64_t now = loop_now_ms(p->node->loop);
-    struct hold *h;
-    if (!all || node_is_offline(p->node))
+    struct pod_sources *all = h->pod->sources;
+    struct source *s = h->source;
+    const int64_t now = loop_now_ms(s->node->loop);
+    if (h->refreshed >= all->outdated[use] || node_is_offline(s->node))
         return;
     if (now >= all->wait_until_ms || !all->awaited) /* otherwise refreshes could put off a start for ever */
         all->wait_until_ms = now + SOURCE_WAIT_MS;
-    LIST_EACH (h, &all->holds, pod_link) {
-        struct source *s = h->source;
-        if (!holds_values(s))
-            continue;
-        if (s->asked_ms <= all->outdated_ms || now - (s->call ? s->asked_ms : s->answered_ms) >= CURRENT_MS)
-            fetch(s);
-        const bool hangs = now - s->asked_ms >= SOURCE_WAIT_MS;
-        all->awaited -= h->awaited > 0;
-        h->awaited = s->call && !hangs ? 1u + s->again : 0;
-        all->awaited += h->awaited > 0;
-    }
+    h->refreshed = all->outdated[SOURCE_FOR_CONTAINER];
+    fetch(s);
+    all->awaited -= h->awaited > 0;
+    h->awaited = s->call ? 1u + s->again : 0;
+    all->awaited += h->awaited > 0;
 }
 
+void sources_refresh(struct pod *p, enum source_kind kind, const char *name, enum source_use use)
+{
+    struct hold *h = hold_find(p, kind, name);
+    if (h)
+        refresh(h, use);
+}
+
+void sources_refresh_all(struct pod *p)
+{
+    struct hold *h;
+    if (!p->sources)
+        return;
+    sources_outdate(p, SOURCE_FOR_POD);
+    LIST_EACH (h, &p->sources->holds, pod_link)
+        if (holds_values(h->source))
+            refresh(h, SOURCE_FOR_POD);
+}
+
+/* After one request that hangs, the pod's other containers do not wait for theirs. */
 int64_t sources_wait_ms(struct pod *p)
 {
     struct pod_sources *all = p->sources;
     const int64_t now = loop_now_ms(p->node->loop);
+    const struct source *late = NULL;
+    bool hangs = false;
     struct hold *h;
     if (!all || !all->wait_until_ms)
         return 0;
-    if (all->awaited && now < all->wait_until_ms)
-        return all->wait_until_ms - now;
-    all->wait_until_ms = 0;
     LIST_EACH (h, &all->holds, pod_link) {
         const struct source *s = h->source;
-        if (holds_values(s) && (s->unanswered || (s->call && now - s->asked_ms >= SOURCE_WAIT_MS))) {
-            events_pod(p, NULL, "Warning", "FailedToRefresh",
-                       "The API server did not return %s \"%s\"; using the last known values", kind_text(s->kind), s->name);
-            break;
-        }
+        hangs |= h->awaited && now - s->asked_ms >= SOURCE_WAIT_MS;
+        if (h->awaited || (s->unanswered && h->refreshed && h->refreshed >= all->outdated[SOURCE_FOR_POD]))
+            late = s;
     }
+    if (all->awaited && !hangs && now < all->wait_until_ms)
+        return all->wait_until_ms - now;
+    all->wait_until_ms = 0;
+    if (late)
+        events_pod(p, NULL, "Warning", "FailedToRefresh",
+                   "The API server did not return %s \"%s\"; using the last known values", kind_text(late->kind), late->name);
     return 0;
 }
 

@@ -288,10 +288,8 @@ static bool awaits_other_sources(struct volume *v, const struct json *volume, bo
     struct pod *p = v->pod;
     if (!v->applied || json_count(json_path(volume, "projected.sources")) < 2 || volume_is_api_access(volume))
         return false;
-    if (!asked) {
-        sources_outdate(p);
-        sources_refresh(p);
-    }
+    if (!asked)
+        sources_refresh_all(p);
     const int64_t wait_ms = sources_wait_ms(p);
     if (!wait_ms)
         return false;

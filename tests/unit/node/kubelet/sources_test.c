@@ -11,6 +11,7 @@
 
 #define VARIABLE "\"envFrom\":[{\"configMapRef\":{\"name\":\"cm\",\"optional\":true}}]"
 #define APP      "\"containers\":[{\"name\":\"app\",\"image\":\"reg.example/i\"," VARIABLE "}]"
+#define MOUNT    "\"volumeMounts\":[{\"name\":\"v\",\"mountPath\":\"/v\"}]"
 #define VOLUME   "\"volumes\":[{\"name\":\"v\",\"configMap\":{\"name\":\"cm\"}}]"
 
 static struct world w;
@@ -79,6 +80,35 @@ static void a_restart_finds_current_variables_and_files(void **state)
     assert_started(2, "new");
     assert_string_equal(w.rt.files, "K=new:644;");
     assert_null(strstr(strstr(buf_cstr(&w.rt.log), "attempt=1"), "volume_set"));
+}
+
+static void a_restart_finds_each_kind_of_volume_current(void **state)
+{
+    (void)state;
+    static const char *const kinds[] = {
+        "\"secret\":{\"secretName\":\"s\"}",
+        "\"projected\":{\"sources\":[{\"secret\":{\"name\":\"s\"}}]}",
+        "\"projected\":{\"sources\":[{\"configMap\":{\"name\":\"cm\"}}]}"};
+    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
+        const char *name = arena_printf(&a, "c%zu", i);
+        put_value("old");
+        api_put(&w, "secrets", "default", "s",
+                "{\"metadata\":{\"name\":\"s\"},\"data\":{\"K\":\"b2xk\"}}");
+        api_put_pod(&w, name,
+                    arena_printf(&a,
+                                 "\"volumes\":[{\"name\":\"v\",%s}],\"containers\":[{\"name\":\"%"
+                                 "s\",\"image\":\"i\"," MOUNT "}]",
+                                 kinds[i], name));
+        world_run(&w, 200);
+        put_value("new");
+        api_put(&w, "secrets", "default", "s",
+                "{\"metadata\":{\"name\":\"s\"},\"data\":{\"K\":\"bmV3\"}}");
+        rt_exit(&w, name, 0);
+        world_run(&w, 200);
+        assert_string_equal(w.rt.files, "K=new:644;");
+        api_delete_pod(&w, name, 0);
+        world_run(&w, 5000);
+    }
 }
 
 static void a_change_during_a_back_off_counts(void **state)
@@ -239,13 +269,95 @@ static void a_pod_is_deleted_while_it_waits(void **state)
     assert_started(1, "old");
 }
 
-static void a_start_and_each_idle_minute_cost_one_request(void **state)
+static void a_pod_a_start_and_each_idle_minute_cost_one_request(void **state)
 {
     (void)state;
     run(VOLUME "," APP);
-    assert_int_equal(fetches(), 1);
+    assert_int_equal(fetches(), 2);
     world_run(&w, 10 * SOURCE_REFRESH_MS + 1000);
-    assert_int_equal(fetches(), 11);
+    assert_int_equal(fetches(), 12);
+}
+
+static void a_second_pod_sees_a_change_at_once(void **state)
+{
+    (void)state;
+    run(APP);
+    put_value("new");
+    api_put_pod(&w, "q", APP);
+    world_run(&w, 200);
+    assert_started(2, "new");
+}
+
+static void a_container_sees_what_a_hook_before_it_wrote(void **state)
+{
+    (void)state;
+    w.rt.keep_execs = true;
+    run(VOLUME ",\"containers\":[{\"name\":\"one\",\"image\":\"i\"," MOUNT ","
+               "\"lifecycle\":{\"postStart\":{\"exec\":{\"command\":[\"x\"]}}}},"
+               "{\"name\":\"app\",\"image\":\"i\"," MOUNT "}]");
+    put_value("new");
+    rt_exec_exit(&w, 0);
+    world_run(&w, 200);
+    assert_int_equal(rt_count(&w, "container_start app"), 1);
+    assert_string_equal(w.rt.files, "K=new:644;");
+}
+
+enum { MANY = 20 };
+
+/* Each has a ConfigMap of its own, which it names twice. */
+static const char *many_containers(const char *more)
+{
+    const char *list = "";
+    for (int i = 0; i < MANY; i++) {
+        const char *ref =
+            arena_printf(&a, "{\"configMapRef\":{\"name\":\"own%d\",\"optional\":true}}", i);
+        list = arena_printf(&a, "%s%s{\"name\":\"c%d\",\"image\":\"i\",\"envFrom\":[%s,%s]%s}",
+                            list, i ? "," : "", i, ref, ref, more);
+    }
+    return list;
+}
+
+static void put_own_objects(void)
+{
+    for (int i = 0; i < MANY; i++)
+        api_put(&w, "configmaps", "default", arena_printf(&a, "own%d", i),
+                arena_printf(&a, "{\"metadata\":{\"name\":\"own%d\"}}", i));
+}
+
+static void a_start_fetches_only_what_the_container_uses(void **state)
+{
+    (void)state;
+    put_own_objects();
+    run(arena_printf(&a, "\"initContainers\":[%s]," APP, many_containers("")));
+    for (int i = 0; i < MANY; i++) {
+        rt_exit(&w, arena_printf(&a, "c%d", i), 0);
+        world_run(&w, 200);
+    }
+    assert_started(1, "old");
+    assert_int_equal(api_count(&w, "GET", "/configmaps/"), 2 * (MANY + 1));
+}
+
+static void containers_that_start_together_share_a_refresh_of_a_volume(void **state)
+{
+    (void)state;
+    put_own_objects();
+    run(arena_printf(&a, VOLUME ",\"containers\":[%s]", many_containers("," MOUNT)));
+    world_run(&w, 2000);
+    assert_int_equal(rt_count(&w, "container_start c"), MANY);
+    assert_int_equal(fetches(), 2);
+}
+
+static void a_silent_api_delays_only_the_first_of_many(void **state)
+{
+    (void)state;
+    put_own_objects();
+    run(arena_printf(&a, "\"containers\":[%s]", many_containers("")));
+    world_run(&w, 2000);
+    w.api.hangs = "/configmaps/";
+    for (int i = 0; i < MANY; i++)
+        rt_exit(&w, arena_printf(&a, "c%d", i), 0);
+    world_run(&w, SOURCE_WAIT_MS + 2000);
+    assert_int_equal(rt_count(&w, "container_start c"), 2 * MANY);
 }
 
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -255,6 +367,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(a_container_sees_what_its_init_container_wrote),
         T(a_restart_finds_current_variables_and_files),
+        T(a_restart_finds_each_kind_of_volume_current),
         T(a_change_during_a_back_off_counts),
         T(a_change_during_a_pull_counts),
         T(the_next_pull_has_the_current_secret),
@@ -266,7 +379,12 @@ int main(void)
         T(a_silent_api_delays_a_pod_once),
         T(a_deleted_object_stays_deleted_without_the_api),
         T(a_pod_is_deleted_while_it_waits),
-        T(a_start_and_each_idle_minute_cost_one_request),
+        T(a_pod_a_start_and_each_idle_minute_cost_one_request),
+        T(a_second_pod_sees_a_change_at_once),
+        T(a_container_sees_what_a_hook_before_it_wrote),
+        T(a_start_fetches_only_what_the_container_uses),
+        T(containers_that_start_together_share_a_refresh_of_a_volume),
+        T(a_silent_api_delays_only_the_first_of_many),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
