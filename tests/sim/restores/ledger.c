@@ -307,7 +307,10 @@ static bool shared_a_pod(const struct restic_record *r)
 void ledger_check_moment(const struct choice *c, const struct restic_record *a,
                          const struct restic_record *b)
 {
-    const struct restic_record *newer = a->read_s > b->read_s ? a : b, *older = newer == a ? b : a;
+    /* As a restore orders them: a late run of one Backup can be read after a newer one of another.
+     */
+    const bool a_is_newer = a->run_s != b->run_s ? a->run_s > b->run_s : a->read_s > b->read_s;
+    const struct restic_record *newer = a_is_newer ? a : b, *older = a_is_newer ? b : a;
     if (a->attempt == b->attempt || are_of_one_attempt(c, a, b) ||
         cstr_eq(site_moment_of(a->rows), site_moment_of(b->rows)))
         return;
