@@ -275,6 +275,11 @@ static bool also_has(const struct restic_record *one, const char *claim)
     return false;
 }
 
+static bool still_has(const struct restic_record *one, const char *claim)
+{
+    return also_has(one, claim) && !one->attempt->forgotten;
+}
+
 /* A claim that was restored by itself has the data of an earlier backup, and is known by that. */
 static bool has_data_of(const struct restic_record *one, const struct restic_record *other)
 {
@@ -314,7 +319,10 @@ void ledger_check_moment(const struct choice *c, const struct restic_record *a,
     if (a->attempt == b->attempt || are_of_one_attempt(c, a, b) ||
         cstr_eq(site_moment_of(a->rows), site_moment_of(b->rows)))
         return;
-    const bool has_both = also_has(newer, older->claim) && !newer->attempt->forgotten;
+    /* Of two Backups' runs of one second, a restore may prefer either. */
+    const bool is_tie = a->run_s == b->run_s && !cstr_eq(a->backup, b->backup);
+    const bool has_both =
+        still_has(newer, older->claim) && (!is_tie || still_has(older, newer->claim));
     if (has_both || (is_same_run(a, b) && (also_has(older, newer->claim) || shared_a_pod(older))))
         sim_fail("the volumes of a pod are restored from two moments: %s and %s",
                  ledger_describe(a), ledger_describe(b));
