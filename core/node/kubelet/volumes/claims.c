@@ -71,6 +71,9 @@ static int its_volume(struct step *s, const struct json *claim, struct json **re
     if (!storage_reaches(volume, p->node->o.node_name, json_path(node, "metadata.labels")))
         return err_set(err, E_CONFLICT, "volume node affinity: \"%s\" is not accessible from node %s", name,
                        p->node->o.node_name);
+    if (volumes_check_path("hostPath.path", json_path_str(volume, "spec.hostPath.path"), err) < 0 ||
+        volumes_check_path("local.path", json_path_str(volume, "spec.local.path"), err) < 0)
+        return -err->code;
     *ret_volume = volume;
     return 0;
 }

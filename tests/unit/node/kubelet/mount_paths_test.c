@@ -33,8 +33,47 @@ static void a_path_is_not_altered_to_mount_it(void **state)
     assert_int_equal(rt_count(&w, "host_path"), 0);
 }
 
+static void put_bound_claim(const char *name, const char *kind, const char *path)
+{
+    api_put(&w, "persistentvolumes", "", name,
+            quoted(arena_printf(&a,
+                                "{'metadata':{'name':'%s'},"
+                                "'spec':{'claimRef':{'uid':'%s'},'%s':{'path':'%s'}}}",
+                                name, name, kind, path)));
+    api_put(&w, "persistentvolumeclaims", "default", name,
+            quoted(arena_printf(&a,
+                                "{'metadata':{'name':'%s','namespace':'default','uid':'%s'},"
+                                "'spec':{'volumeName':'%s'},'status':{'phase':'Bound'}}",
+                                name, name, name)));
+}
+
+static void nor_is_that_of_a_persistent_volume(void **state)
+{
+    static const char *const kinds[] = {"hostPath", "local"};
+    (void)state;
+    configure("");
+    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
+        const char *name = arena_printf(&a, "v%zu", i);
+        put_bound_claim(name, kinds[i], "/own/..\\u0000");
+        api_put_pod(&w, name,
+                    quoted(arena_printf(
+                        &a,
+                        "'volumes':[{'name':'e','persistentVolumeClaim':{'claimName':'%s'}}],"
+                        "'containers':[{'name':'app','image':'i',"
+                        "'volumeMounts':[{'name':'e','mountPath':'/e'}]}]",
+                        name)));
+        world_run(&w, 3000);
+        assert_null(rt_container(&w, "app"));
+        assert_true(
+            api_has_event(&w, "FailedMount", arena_printf(&a, "%s.path must be", kinds[i])));
+    }
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {T(a_path_is_not_altered_to_mount_it)};
+    const struct CMUnitTest tests[] = {
+        T(a_path_is_not_altered_to_mount_it),
+        T(nor_is_that_of_a_persistent_volume),
+    };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
