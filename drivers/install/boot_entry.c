@@ -171,12 +171,12 @@ static int set_text(struct arena *a, const char *name, const char *text, struct 
 static int skip_installer(struct arena *a, struct err *err)
 {
     CLEANUP_BUF struct buf title;
+    buf_init(&title, NAME_BYTES);
     char name[NAME_BYTES];
     const struct str current = get(a, "BootCurrent" GLOBAL);
     if (current.n != 2)
         return 0;
     const struct str option = get(a, entry_name((int)le_get((const uint8_t *)current.p, 2), name));
-    buf_init(&title, NAME_BYTES);
     put_utf16(&title, TITLE);
     return str_find(option, buf_str(&title)) == TITLE_AT ? set(a, "BootNext" GLOBAL, current, err)
                                                          : 0;

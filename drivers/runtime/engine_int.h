@@ -278,7 +278,7 @@ void files_termination_open(void *self, const char *id, runtime_streams_fn *done
 /* ---- pod_volumes.c ---- */
 void pod_volumes_set(void *self, const struct runtime_volume *v, runtime_done_fn *done, void *ctx);
 void pod_volumes_read(void *self, const char *path, runtime_streams_fn *done, void *ctx);
-void pod_volumes_host_path(void *self, const char *path, const char *type, runtime_done_fn *done, void *ctx);
+void pod_volumes_host_path(void *self, const char *path, const char *type, bool make_parents, runtime_done_fn *done, void *ctx);
 /* O_PATH. Does not wait for what a container has mounted there. */
 int pod_volumes_open(const struct sandbox *p, const char *name, int *ret_fd, struct err *err) MUST_CHECK;
 void pod_volumes_path(const struct sandbox *p, const char *name, char ret_path[PATH_MAX]);

@@ -31,6 +31,7 @@ struct volume_call {
     struct sandbox *pod;                 /* while set, it is not taken down */
     const struct runtime_volume *volume; /* valid only in the worker, as is `text` */
     const char *text;
+    bool make_parents;
     runtime_done_fn *done;
     runtime_streams_fn *streams;
     void *ctx;
@@ -176,7 +177,7 @@ static int set_device(void *ctx, struct worker_output *out)
 {
     const struct volume_call *c = ctx;
     struct err why = {0};
-    const int rc = volume_host_path(c->path, "BlockDevice", &out->err);
+    const int rc = volume_host_path(c->path, "BlockDevice", false, &out->err);
     if (rc == 0 && c->shown[0] &&
         kubelet_dir_link(c->e->kubelet_pods.fd, c->shown, c->path, &why) < 0)
         warn_not_shown(c, &why);
@@ -233,11 +234,11 @@ void pod_volumes_set(void *self, const struct runtime_volume *v, runtime_done_fn
 static int check_host_path(void *ctx, struct worker_output *out)
 {
     const struct volume_call *c = ctx;
-    return volume_host_path(c->path, c->text, &out->err);
+    return volume_host_path(c->path, c->text, c->make_parents, &out->err);
 }
 
-void pod_volumes_host_path(void *self, const char *path, const char *type, runtime_done_fn *done,
-                           void *ctx)
+void pod_volumes_host_path(void *self, const char *path, const char *type, bool make_parents,
+                           runtime_done_fn *done, void *ctx)
 {
     const struct engine *e = self;
     struct err err = {0};
@@ -252,7 +253,8 @@ void pod_volumes_host_path(void *self, const char *path, const char *type, runti
         engine_done(done, ctx, typed ? -E_NOMEM : 0, NULL);
         return;
     }
-    *c = (struct volume_call){.e = self, .text = type, .done = done, .ctx = ctx};
+    *c = (struct volume_call){
+        .e = self, .text = type, .make_parents = make_parents, .done = done, .ctx = ctx};
     if (str_copy(c->path, sizeof c->path, str_of(path)))
         start(c, NULL, WORKER_PATH_DEADLINE_MS, check_host_path, finished);
     else

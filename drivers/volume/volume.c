@@ -270,7 +270,7 @@ int volume_unmount(int dir_fd, const char *name, bool lazily)
 
 /* ---- hostPath ---- */
 
-int volume_host_path(const char *path, const char *type, struct err *err)
+int volume_host_path(const char *path, const char *type, bool make_parents, struct err *err)
 {
     static const struct {
         const char *name;
@@ -290,6 +290,10 @@ int volume_host_path(const char *path, const char *type, struct err *err)
     if (errno != ENOENT || !strstr(type, "OrCreate"))
         return err_set_errno(err, "hostPath type check failed: %s is not a %s", path, type);
     CLEANUP_FD int root = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC), fd = -1;
+    char parent[PATH_MAX];
+    const struct str directory = str_make(path, (size_t)(strrchr(path, '/') - path) + 1);
+    if (kind == S_IFREG && !make_parents && str_copy(parent, sizeof parent, directory) && stat(parent, &st) < 0)
+        return err_set_errno(err, "the directory of hostPath %s", path);
     if (kind == S_IFREG)
         return path_make_file(root, path, 0644, &fd) < 0 ? err_set_errno(err, "hostPath %s", path) : 0;
     int rc = resolve_host_path(path, true, &fd, err);

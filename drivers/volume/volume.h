@@ -18,6 +18,6 @@ int volume_attach(int volumes_fd, const char *name, int mount_fd, struct err *er
 /* Unmounts all that is stacked at name, without entering it. lazily: also if it is in use. Sets errno. */
 int volume_unmount(int dir_fd, const char *name, bool lazily) MUST_CHECK;
 /* hostPath: checks, or makes, what type asks for. May hang with the path's file system. */
-int volume_host_path(const char *path, const char *type, struct err *err) MUST_CHECK;
+int volume_host_path(const char *path, const char *type, bool make_parents, struct err *err) MUST_CHECK;
 
 #endif

@@ -66,7 +66,7 @@
     X(volume_open, STREAMS, TEXT(path))                                                            \
     X(volume_room, ROOM, TEXT(path))                                                               \
     X(volume_remove, DONE, TEXT(name))                                                             \
-    X(host_path, DONE, TEXT(path), TEXT(type, .optional = true))                                   \
+    X(host_path, DONE, TEXT(path), TEXT(type, .optional = true), ARG(bool, make_parents))          \
     X(image_pull, IMAGE, STRUCT(runtime_pull, pull))                                               \
     X(image_get, IMAGE, TEXT(image))                                                               \
     X(image_list, IMAGES)                                                                          \

@@ -317,8 +317,8 @@ struct runtime_ops {
      * (data_disk.h). 0 also when there is none, unless that disk is absent. */
     void (*volume_remove)(void *self, const char *name, runtime_done_fn *done, void *ctx);
     /* hostPath check of type: "", Directory, DirectoryOrCreate, File, FileOrCreate, Socket,
-     * CharDevice, BlockDevice. */
-    void (*host_path)(void *self, const char *path, const char *type, runtime_done_fn *done, void *ctx);
+     * CharDevice, BlockDevice. make_parents: FileOrCreate also creates the file's directories. */
+    void (*host_path)(void *self, const char *path, const char *type, bool make_parents, runtime_done_fn *done, void *ctx);
 
     void (*image_pull)(void *self, const struct runtime_pull *p, runtime_image_fn *done, void *ctx);
     void (*image_get)(void *self, const char *image, runtime_image_fn *done, void *ctx); /* -E_NOT_FOUND */

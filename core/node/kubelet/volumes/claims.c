@@ -180,7 +180,7 @@ static void set_volume(struct step *s, struct volume *v, const struct json *volu
         } else {
             v->may_create = volumes_may_create(host);
             volume_begin(v);
-            rt->ops->host_path(rt->self, v->path, json_path_cstr(host, "type"), volume_set_done, v);
+            rt->ops->host_path(rt->self, v->path, json_path_cstr(host, "type"), true, volume_set_done, v);
         }
     }
 }

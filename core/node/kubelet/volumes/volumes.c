@@ -265,8 +265,9 @@ static void check_host_path(struct step *s, struct volume *v, const struct json 
         return;
     }
     volume_begin(v);
+    /* A directory that has gone since the pod's start may be that of a missing disk. */
     rt->ops->host_path(rt->self, volumes_clean_path(s->a, json_path_cstr(source, "path")), json_path_cstr(source, "type"),
-                       volume_set_done, v);
+                       !volume_is_ready(v), volume_set_done, v);
 }
 
 static uint64_t hash_of(const struct file_list *list)

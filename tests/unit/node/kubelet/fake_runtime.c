@@ -425,9 +425,9 @@ static void deleted_volume(void *self, enum deleted_volume_action action, const 
         done(ctx, &(struct runtime_result){0, ""}, &(struct runtime_streams){.out = memfd_create("listing", MFD_CLOEXEC)});
 }
 
-static void host_path(void *self, const char *path, const char *type, runtime_done_fn *done, void *ctx)
+static void host_path(void *self, const char *path, const char *type, bool make_parents, runtime_done_fn *done, void *ctx)
 {
-    note(of(self), "host_path %s %s", path, type);
+    note(of(self), "host_path %s %s%s", path, type, make_parents ? " with parents" : "");
     done_later(of(self), done, ctx, NULL);
 }
 

@@ -638,6 +638,7 @@ static void a_host_file_is_created_again_if_a_container_lacks_it(void **state)
     w.rt.create_error = "mount source: No such file or directory";
     spec_of("\"volumes\":[{\"name\":\"h\",\"hostPath\":{\"path\":\"/f\",\"type\":\"FileOrCreate\"}}]", "");
     assert_int_equal(rt_count(&w, "host_path /f FileOrCreate"), 2);
+    assert_int_equal(rt_count(&w, "host_path /f FileOrCreate with parents"), 1);
 }
 
 static void pods_of_the_machines_network_know_its_names(void **state)
