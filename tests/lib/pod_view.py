@@ -92,7 +92,7 @@ def with_backends(table: str) -> str:
         expect(content, f"the list {found[0]} has no backends")
         return " ".join(sorted(content))
 
-    return re.sub(r"map (inside-)?lists \{[^}]*", lambda lists: re.sub(r"0x(\w{8})", resolve, lists[0]),
+    return re.sub(r"(map (inside-)?|set hairpin-)lists \{[^}]*", lambda lists: re.sub(r"0x(\w{8})", resolve, lists[0]),
                   re.sub(element, "", table))
 
 

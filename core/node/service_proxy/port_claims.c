@@ -456,7 +456,7 @@ static int load(struct port_claims *all)
     if (rc == -E_NOMEM)
         return rc;
     if (rc < 0 && rc != -E_NOT_FOUND)
-        log_warn("ignoring " RECORD_FILE ", so contested ports are assigned anew: %s", err.text);
+        log_warn("ignoring " RECORD_FILE ", so contested ports are assigned again: %s", err.text);
     if (rc < 0 && all->o->data.ran_before)
         all->holders.adopts_before_ms = loop_realtime_ns(all->o->client->loop) / 1000000;
     return rc < 0 ? 0 : port_holders_load(&all->holders, record);

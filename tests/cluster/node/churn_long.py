@@ -18,43 +18,43 @@ REST_SECONDS = 1500  # TCP retransmits to a silent client for a quarter of an ho
 COMMANDS = {"links": "ip -o link", "addresses": "ip -o address", "routes": "ip -o route show table all",
             "sockets": "ss -Htuax state connected exclude time-wait"}
 DIRECTORIES = "pods", "run", "kubelet", "logs", "volumes", "images"
-Census = collections.Counter[str]
+Inventory = collections.Counter[str]
 
 
-def count_nftables(h: hosts.Hosts, node: str, census: Census) -> None:
+def count_nftables(h: hosts.Hosts, node: str, inventory: Inventory) -> None:
     """Without what is bounded: the load-balancing chains, one for each shape of a Service, and affinity, which expires."""
     for item in json.loads(h.inside(node, "nft", "-j", "list", "ruleset").stdout)["nftables"]:
         (kind, fields), = item.items()
         name = fields.get("chain") or fields.get("name", "")
         if kind in ("set", "map") and name not in ("picks", "clients"):
-            census[f"elements of {name}"] += len(fields.get("elem", []))
+            inventory[f"elements of {name}"] += len(fields.get("elem", []))
         if not name.startswith("pick-"):
-            census[f"nftables {kind}s"] += 1
+            inventory[f"nftables {kind}s"] += 1
 
 
-def take_census(churn: Churn) -> Census:
+def take_inventory(churn: Churn) -> Inventory:
     """The sums of all nodes, since the pods that stay are replaced, and may move."""
-    h, processes, census = churn.h, churn.processes(), Census()
+    h, processes, inventory = churn.h, churn.processes(), Inventory()
     for (_, role), path in processes.items():
-        census[f"descriptors of {role}"] += len(os.listdir(path / "fd"))
+        inventory[f"descriptors of {role}"] += len(os.listdir(path / "fd"))
     for node in h.nodes:
         runtime = processes[node, "runtime"]
-        census["processes"] += len(h.processes(node))
-        census["mounts"] += (runtime / "mountinfo").read_text().count("\n")
-        census["cgroups"] += sum(1 for _ in os.walk(Path(h.cgroups.base, node)))
+        inventory["processes"] += len(h.processes(node))
+        inventory["mounts"] += (runtime / "mountinfo").read_text().count("\n")
+        inventory["cgroups"] += sum(1 for _ in os.walk(Path(h.cgroups.base, node)))
         for name, command in COMMANDS.items():
-            census[name] += h.inside(node, *command.split()).stdout.count("\n")
+            inventory[name] += h.inside(node, *command.split()).stdout.count("\n")
         for name in DIRECTORIES:
-            census[f"files in {name}"] += sum(len(folders + files) for _, folders, files in os.walk(f"{runtime}/root{h.host(node).data}/{name}"))
-        count_nftables(h, node, census)
-    return census
+            inventory[f"files in {name}"] += sum(len(folders + files) for _, folders, files in os.walk(f"{runtime}/root{h.host(node).data}/{name}"))
+        count_nftables(h, node, inventory)
+    return inventory
 
 
 def nothing_stays(h: hosts.Hosts) -> None:
     churn = Churn(h, SEED)
-    before, processes = take_census(churn), churn.processes()
+    before, processes = take_inventory(churn), churn.processes()
     churn.play(ROUNDS)
-    until(lambda: dict(take_census(churn) - before), lambda more: not more, REST_SECONDS, what="no more than before", pause=10)
+    until(lambda: dict(take_inventory(churn) - before), lambda more: not more, REST_SECONDS, what="no more than before", pause=10)
     assert churn.processes() == processes, "a process has restarted"
 
 

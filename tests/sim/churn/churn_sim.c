@@ -8,7 +8,7 @@
 #include <stdio.h>
 
 #include "lib/base/str_buffer.h"
-#include "tests/sim/churn/census.h"
+#include "tests/sim/churn/inventory.h"
 #include "tests/sim/churn/load.h"
 #include "tests/sim/cluster/machines.h"
 #include "tests/sim/cluster/nodes.h"
@@ -34,15 +34,15 @@ static void play(const void *ctx)
 {
     const struct run *run = ctx;
     sim_seed(run->seed);
-    const struct census *start = census_take();
+    const struct inventory *start = inventory_take();
     load_play(run->rounds); /* what is created at its first use stays */
     rest();
-    const struct census *warm = census_take();
+    const struct inventory *warm = inventory_take();
     load_play(run->rounds);
-    const struct census *busy = census_take();
+    const struct inventory *busy = inventory_take();
     rest();
-    const bool grown = census_has_grown(warm, busy, run->rounds / 2);
-    if (census_exceeds(start, run->max_percent) || grown)
+    const bool grown = inventory_has_grown(warm, busy, run->rounds / 2);
+    if (inventory_exceeds(start, run->max_percent) || grown)
         sim_fail("churn has left something behind; to read the stacks above: addr2line -fipse %s",
                  run->program);
 }

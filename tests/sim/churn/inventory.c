@@ -1,5 +1,5 @@
-/* See census.h. */
-#include "tests/sim/churn/census.h"
+/* See inventory.h. */
+#include "tests/sim/churn/inventory.h"
 
 #include <ctype.h>
 #include <stdio.h>
@@ -26,7 +26,7 @@ struct holdings {
     struct map sites; /* the first frame -> struct amount */
 };
 
-struct census {
+struct inventory {
     struct holdings processes[PROCESSES_MAX];
     size_t count;
     struct map directories; /* "NODE PATH" -> struct amount */
@@ -62,7 +62,7 @@ static struct str site_of(const struct ledger_block *b)
     return str_make(b->frames, sizeof b->frames[0]);
 }
 
-static void count_files(struct census *c, const struct machine *m, const char *path)
+static void count_files(struct inventory *c, const struct machine *m, const char *path)
 {
     if (cstr_eq(path, DATA_DIR "/store/usage")) /* it grows with time, up to its retention */
         return;
@@ -80,7 +80,7 @@ static bool is_history_of_crd(const struct ledger_block *b)
     return str_ends(str_make(b->p, b->size - terminated), STR(".test/things/"));
 }
 
-static void count_process(struct census *c, const struct machine *m, struct world_process p)
+static void count_process(struct inventory *c, const struct machine *m, struct world_process p)
 {
     ASSERT(c->count < PROCESSES_MAX);
     struct holdings *h = &c->processes[c->count++];
@@ -94,9 +94,9 @@ static void count_process(struct census *c, const struct machine *m, struct worl
     }
 }
 
-const struct census *census_take(void)
+const struct inventory *inventory_take(void)
 {
-    struct census *c = arena_zalloc(&sim.arena, sizeof *c);
+    struct inventory *c = arena_zalloc(&sim.arena, sizeof *c);
     EACH_NODE (m) {
         for (struct world_process p = {0}; world_next_process(m->id, &p);)
             count_process(c, m, p);
@@ -108,7 +108,7 @@ const struct census *census_take(void)
 }
 
 /* A restart would hide what a process has leaked. */
-static const struct holdings *earlier(const struct census *before, const struct holdings *h)
+static const struct holdings *earlier(const struct inventory *before, const struct holdings *h)
 {
     for (size_t i = 0; i < before->count; i++)
         if (before->processes[i].process.pid == h->process.pid)
@@ -187,9 +187,9 @@ static bool print_growth(const char *where, const char *what, int64_t before, in
     return now > before;
 }
 
-bool census_has_grown(const struct census *before, const struct census *busy, int blocks)
+bool inventory_has_grown(const struct inventory *before, const struct inventory *busy, int blocks)
 {
-    const struct census *now = census_take();
+    const struct inventory *now = inventory_take();
     struct map_iter it;
     struct str path;
     bool grown = false;
@@ -210,9 +210,9 @@ bool census_has_grown(const struct census *before, const struct census *busy, in
     return grown;
 }
 
-bool census_exceeds(const struct census *before, int percent)
+bool inventory_exceeds(const struct inventory *before, int percent)
 {
-    const struct census *now = census_take();
+    const struct inventory *now = inventory_take();
     bool found = false;
     for (const struct holdings *h = now->processes; h < now->processes + now->count; h++) {
         const struct holdings *old = earlier(before, h);
