@@ -51,7 +51,7 @@ UNUSED = {
 # What musl 1.2.5 may call on x86-64 and arm64. A function that is named like its only call needs no entry.
 LIBC = {
     "": """__assert_fail __errno_location __stack_chk_fail abort atoi atoll bsearch calloc ceil clock closedir crypt dirfd exp
-        explicit_bzero fclose floor fmod fnmatch fprintf free freeifaddrs getenv gmtime_r htonl htons inet_aton inet_ntop inet_pton llround log
+        explicit_bzero fclose floor fmod fnmatch fprintf free freeifaddrs getauxval getenv gmtime_r htonl htons inet_aton inet_ntop inet_pton llround log
         log2 lround malloc malloc_usable_size ntohl ntohs posix_memalign pow qsort qsort_r realloc round setbuf sigdelset
         sigfillset snprintf sprintf sqrt sscanf stderr stpcpy time timegm tolower toupper trunc vsnprintf""",
     "open": "open fopen opendir", "readv": "fread", "pread64": "pread", "pwrite64": "pwrite", "getrandom": "getentropy",
