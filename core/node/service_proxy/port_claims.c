@@ -84,13 +84,15 @@ static bool is_for_ssh(const struct port_claims *all, enum port_user user, struc
     return user == PORT_BALANCER && !all->o->appliance && str_is(port, "TCP/22");
 }
 
-/* Adds those of the ports that the user holds, or those that it does not. */
+/* Adds those of the ports that the user holds, or those that it does not. A port that a load
+ * balancer shares is in neither list: it needs no rules, and is not lost. */
 static void add_ports(struct port_claims *all, const char *ports, enum port_user user, bool held,
                       struct buf *list)
 {
     struct str rest = str_of(ports), port;
     while (port_list_next(&rest, &port))
-        if ((port_holders_get(&all->holders, port, now_ms(all)) == user) == held)
+        if ((port_holders_get(&all->holders, port, now_ms(all)) == user) == held &&
+            !(user == PORT_BALANCER && port_holders_is_shared(&all->holders, port)))
             port_list_add(list, port);
 }
 
@@ -222,6 +224,53 @@ static int keep_ports(struct port_claims *all, const char *ports, enum port_user
     return *kept && !list.failed ? 0 : -E_NOMEM;
 }
 
+static bool has_own_address(const struct port_claims *all, const struct json *slice)
+{
+    for (const struct json *e = json_first(json_get(slice, "endpoints")); e; e = e->next)
+        if (is_own(all, json_str(json_first(json_get(e, "addresses")))))
+            return true;
+    return false;
+}
+
+/* Equal for a port of a Service and one of its slice if the port is its own target. */
+static struct str target_key(const struct json *port, char ret_key[KEY_BYTES])
+{
+    char name[PORT_NAME_BYTES];
+    str_shorten_format(ret_key, KEY_BYTES, "%s %s", port_name_of(port, name),
+                       json_path_cstr(port, "name"));
+    return str_of(ret_key);
+}
+
+/* Endpoints that are not ready count too: rules would keep their probes from them. Source ranges
+ * need rules, so a Service with those shares no port. */
+static int find_own_endpoints(struct port_claims *all, const struct json *service,
+                              const struct json *const *slices, size_t slice_count,
+                              struct str balanced)
+{
+    struct map targets = {0}, claimed = {0};
+    char key[KEY_BYTES], name[PORT_NAME_BYTES];
+    if (!balanced.n)
+        return 0;
+    int rc = port_list_index(balanced, &claimed);
+    for (size_t i = 0; i < slice_count && !table_has_source_ranges(service); i++) {
+        if (!has_own_address(all, slices[i]))
+            continue;
+        for (const struct json *p = json_first(json_get(slices[i], "ports")); p && rc == 0;
+             p = p->next)
+            rc = map_set(&targets, target_key(p, key), NULL, NULL);
+    }
+    for (const struct json *p = json_first(json_path(service, "spec.ports")); p && rc == 0;
+         p = p->next) {
+        const struct str port = str_of(port_name_of(p, name));
+        const bool has_one = map_has(&targets, target_key(p, key));
+        if (map_has(&claimed, port) && port_holders_set_own_endpoint(&all->holders, port, has_one))
+            poll_soon(all);
+    }
+    map_done(&targets, NULL);
+    map_done(&claimed, NULL);
+    return rc;
+}
+
 static int claim_service(struct port_claims *all, struct str key, const struct json *service,
                          struct entry *e, struct str balanced, struct str node_ports)
 {
@@ -233,14 +282,11 @@ static int claim_service(struct port_claims *all, struct str key, const struct j
         .created_ms = time_text_ms(json_path_str(service, "metadata.creationTimestamp"), 0)};
     int rc = replace_claims(all, &e->balanced, balanced, &claim);
     claim.user = PORT_NODE_PORT;
-    if (rc == 0)
-        rc = replace_claims(all, &e->node_ports, node_ports, &claim);
-    if (rc == 0)
-        rc = keep_ports(all, e->balanced, PORT_BALANCER, true, &e->open);
-    return rc < 0 ? rc : keep_ports(all, e->node_ports, PORT_NODE_PORT, false, &e->lost_node_ports);
+    return rc < 0 ? rc : replace_claims(all, &e->node_ports, node_ports, &claim);
 }
 
 int port_claims_set_service(struct port_claims *all, struct str key, const struct json *service,
+                            const struct json *const *slices, size_t slice_count,
                             struct table_input *in)
 {
     CLEANUP_BUF struct buf node_ports = {.max_bytes = LIMIT_BODY_BYTES};
@@ -256,7 +302,10 @@ int port_claims_set_service(struct port_claims *all, struct str key, const struc
         mem_free(e);
         return -E_NOMEM;
     }
-    if (claim_service(all, key, service, e, balanced, buf_str(&node_ports)) < 0)
+    if (claim_service(all, key, service, e, balanced, buf_str(&node_ports)) < 0 ||
+        find_own_endpoints(all, service, slices, slice_count, balanced) < 0 ||
+        keep_ports(all, e->balanced, PORT_BALANCER, true, &e->open) < 0 ||
+        keep_ports(all, e->node_ports, PORT_NODE_PORT, false, &e->lost_node_ports) < 0)
         return -E_NOMEM;
     in->lost_node_ports = str_of(e->lost_node_ports);
     if (balanced.n && is_listed(all, service)) {

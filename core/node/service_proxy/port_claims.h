@@ -31,6 +31,7 @@ int port_claims_set_ingress(struct port_claims *all, const struct json *ports) M
 int port_claims_begin(struct port_claims *all) MUST_CHECK;
 /* For a Service of any type; NULL: it is gone. Fills in in->at_node and in->lost_node_ports. */
 int port_claims_set_service(struct port_claims *all, struct str key, const struct json *service,
+                            const struct json *const *slices, size_t slice_count,
                             struct table_input *in) MUST_CHECK;
 /* If the hostPorts' rules may have changed, it says so, and adds all of them. */
 int port_claims_host_rules(struct port_claims *all, struct table_input *in,

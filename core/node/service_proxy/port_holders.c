@@ -24,6 +24,7 @@ struct port {
     bool awaited;    /* its holder from before the start has not been seen yet */
     int64_t left_ms; /* when the holder was first missed; -1: it is there */
     bool ingress_listens;
+    bool is_own_endpoint; /* of the load balancer that claims it */
     struct net_addr host_ip;
 
     struct {
@@ -140,6 +141,8 @@ static void clear_claims(struct port *p, enum port_user user)
     p->claims[user].count = 0;
     if (user == PORT_INGRESS)
         p->ingress_listens = false;
+    if (user == PORT_BALANCER)
+        p->is_own_endpoint = false;
     if (user == PORT_HOST_PORT)
         p->host_ip = (struct net_addr){0};
 }
@@ -159,7 +162,27 @@ void port_holders_withdraw_all(struct port_holders *h, enum port_user user)
         clear_claims(p, user);
 }
 
+bool port_holders_set_own_endpoint(struct port_holders *h, struct str port, bool has_one)
+{
+    struct port *p = map_get(&h->ports, port);
+    if (!p || p->is_own_endpoint == has_one)
+        return false;
+    p->is_own_endpoint = has_one;
+    return true;
+}
+
 /* ---- the rule ---- */
+
+static bool may_share(const struct port *p, enum port_user user)
+{
+    return p->is_own_endpoint && (user == PORT_PROGRAM || user == PORT_BALANCER);
+}
+
+bool port_holders_is_shared(const struct port_holders *h, struct str port)
+{
+    const struct port *p = map_get(&h->ports, port);
+    return p && may_share(p, p->holder);
+}
 
 static bool wants(const struct port_holders *h, const struct port *p, enum port_user user)
 {
@@ -185,6 +208,8 @@ static bool is_lost_by(const struct port_holders *h, const struct port *p, enum 
 {
     if (user == PORT_INGRESS && !p->ingress_listens)
         return wants(h, p, user);
+    if (may_share(p, user) && may_share(p, p->holder))
+        return false;
     return user != p->holder && wants(h, p, user);
 }
 

@@ -6,6 +6,8 @@
  *     node's start, since it may be restarting. While the node shuts down, it has no limit.
  *  3. A free port goes to a program that listens on it, and otherwise to the oldest claim.
  *  4. The ingress proxy holds a port that it cannot bind for at most PORT_GRACE_MS.
+ *  5. A load balancer shares a port with a program that is its endpoint there. Whichever holds it,
+ *     the program gets the traffic directly, and neither is a loser.
  *
  * Programs, which include host-network pods and Keelson's other processes, make no claims: they are
  * known by their sockets. Users of one kind are not told apart, since the scheduler, the API server
@@ -68,6 +70,10 @@ int port_holders_claim(struct port_holders *h, struct str port,
                        const struct port_claim *claim) MUST_CHECK; /* -E_NOMEM */
 void port_holders_withdraw(struct port_holders *h, struct str port, enum port_user user);
 void port_holders_withdraw_all(struct port_holders *h, enum port_user user);
+/* Of a port that a load balancer claims: whether it has an endpoint at that port of this node's
+ * address. True: that has changed. */
+bool port_holders_set_own_endpoint(struct port_holders *h, struct str port, bool has_one);
+bool port_holders_is_shared(const struct port_holders *h, struct str port); /* by rule 5 */
 /* Assigns the port first if it is free. */
 enum port_user port_holders_get(struct port_holders *h, struct str port, int64_t now_ms);
 /* Passes on the ports whose holders have left. All claims must have been made. */

@@ -296,7 +296,8 @@ static int read_service(struct proxy *p, struct str owner)
     const size_t count = buf_len(&slices.trees) / sizeof(void *);
     if (count <= MANY_SLICES || map_set(&p->large, owner, p, NULL) < 0)
         map_remove(&p->large, owner);
-    int rc = a.failed || slices.trees.failed ? -E_NOMEM : port_claims_set_service(p->port_claims, owner, service, &in);
+    int rc = a.failed || slices.trees.failed ? -E_NOMEM
+                                             : port_claims_set_service(p->port_claims, owner, service, trees, count, &in);
     if (rc == 0 && in.lost_node_ports.n)
         warn_lost(p, key, in.lost_node_ports);
     if (rc == 0)

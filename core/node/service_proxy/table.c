@@ -84,6 +84,12 @@ bool table_is_from_pool(const struct json *service)
     return false;
 }
 
+bool table_has_source_ranges(const struct json *service)
+{
+    return json_count(json_path(service, "spec.loadBalancerSourceRanges")) ||
+           json_str(json_get(json_path(service, "metadata.annotations"), SOURCE_RANGES)).n;
+}
+
 /* The older annotation is for whoever provides the load balancer, and yields to the field. */
 static const struct json *source_ranges(const struct context *c)
 {

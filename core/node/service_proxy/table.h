@@ -37,6 +37,7 @@ struct table_input {
 
 /* Whether an AddressPool has given the Service its load balancer's addresses. */
 bool table_is_from_pool(const struct json *service);
+bool table_has_source_ranges(const struct json *service); /* in the field or the annotation */
 /* A port of the node that leads to a pod. */
 int table_add_host_port(struct table_input *in, const struct rules_host_port *port) MUST_CHECK;
 /* Adds the rules of one Service; slices: its EndpointSlices. Fields that do not parse are skipped:

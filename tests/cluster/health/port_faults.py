@@ -124,6 +124,36 @@ def conflict(first: User, second: User, **options: Any) -> Case:
     return Case(f"a port that {first.answer} holds is not taken by {second.answer}, which is named", run, nodes=1, **options)
 
 
+def shared(pod_first: bool) -> Case:
+    """The pod's probe uses the port too."""
+    def wait_status(h: Observed, listed: bool) -> None:
+        until(lambda: h.api().get("service", "own")["status"]["loadBalancer"], lambda status: bool(status) == listed, pause=0.5)
+
+    def check(h: Observed) -> None:
+        pods.wait_ready(h, "own")
+        until(lambda: answer(h), "own".__eq__, pause=0.5)
+        h.observe(3)
+        wait_status(h, True)
+        expect("does not get" not in h.health()[1], h.health()[1])
+
+    def run(h: Observed) -> None:
+        pod = pods.pod("own", SERVER.format("own").replace("8080", str(PORT)), nodeName="node1", hostNetwork=True,
+                       container={"readinessProbe": {"httpGet": {"port": PORT}, "periodSeconds": 1}})
+        if pod_first:
+            pods.apply(h, pod)
+            pods.wait_ready(h, "own")
+        pods.apply(h, service("own", "LoadBalancer", port=PORT, targetPort=PORT, nodePort=30081))
+        wait_status(h, True)
+        pods.apply(h, pod)
+        check(h)
+        restart(h)
+        check(h)
+        h.api().patch("service", "own", {"spec": {"loadBalancerSourceRanges": ["192.0.2.0/24"]}})
+        h.wait_finding("Note: .* does not get")
+        until(lambda: answer(h), ("own" if pod_first else "").__eq__, pause=0.5)
+    return Case(f"a balancer shares a port with its {'older' if pod_first else 'newer'} hostNetwork pod", run, nodes=1)
+
+
 def upgraded(older: User, serving: User) -> Case:
     """The last release gives the port to the newcomer."""
     def run(h: Observed) -> None:
@@ -150,6 +180,8 @@ PORT_FAULTS = [
     conflict(HOST, BOTH),
     conflict(INGRESS, HOST_PORT),
     conflict(HOST_PORT, INGRESS),
+    shared(pod_first=True),
+    shared(pod_first=False),
     upgraded(BALANCER, INGRESS),
     upgraded(INGRESS, HOST_PORT),
 ]

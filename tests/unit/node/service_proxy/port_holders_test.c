@@ -190,6 +190,26 @@ static void an_ingress_proxy_that_cannot_bind_holds_no_port(void **state)
     }
 }
 
+static void check_sharing(enum port_user first, enum port_user second)
+{
+    if (first != PORT_BALANCER && second != PORT_BALANCER)
+        return;
+    const bool shared = first == PORT_PROGRAM || second == PORT_PROGRAM;
+    assert_true(port_holders_set_own_endpoint(&holders, PORT, true));
+    assert_int_equal(holder_after(PORT_START_MS), first);
+    assert_int_equal(holders.contested, !shared);
+    assert_int_equal(port_holders_is_shared(&holders, PORT), shared || first == PORT_BALANCER);
+    assert_true(port_holders_set_own_endpoint(&holders, PORT, false));
+    assert_int_equal(holder_after(PORT_START_MS), first);
+    assert_true(holders.contested);
+}
+
+static void a_balancer_shares_a_port_only_with_a_program_that_is_its_endpoint(void **state)
+{
+    (void)state;
+    each_pair(check_sharing);
+}
+
 static int setup(void **state)
 {
     (void)state;
@@ -211,6 +231,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(the_holder_keeps_a_port_and_the_loser_follows, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(it_does_so_across_a_restart, setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            a_balancer_shares_a_port_only_with_a_program_that_is_its_endpoint, setup, teardown),
         cmocka_unit_test_setup_teardown(age_breaks_a_tie_on_a_new_node, setup, teardown),
         cmocka_unit_test_setup_teardown(who_served_under_an_older_release_stays, setup, teardown),
         cmocka_unit_test_setup_teardown(an_ingress_proxy_that_cannot_bind_holds_no_port, setup,
