@@ -106,7 +106,20 @@ def certificates_go_by_name_and_change_under_open_connections(c: Bed) -> None:
     c.put("Secret", "broken", data={"tls.crt": c.call("GET", "Secret", "one")["data"]["tls.crt"],
                                     "tls.key": c.call("GET", "Secret", "wild")["data"]["tls.key"]})
     c.ingress("broken", tls=[{"secretName": "broken"}])
-    c.told("broken", "its key in tls.key")
+    c.told("broken", "its key in tls.key", "does not belong to the certificate")
+
+    def openssl(*words: str) -> bytes:
+        return subprocess.run(["openssl", *words], check=True, capture_output=True).stdout
+    chain, key, encrypt = openssl("x509", "-in", new), openssl("pkey", "-in", new), ("-aes256", "-passout", "pass:secret")
+    for name, certificate, private, cause in (
+            ("der", openssl("x509", "-in", new, "-outform", "DER"), key, "no well-formed PEM certificate"),
+            ("keyless", chain, chain, "no well-formed PEM private key"),
+            ("pkcs8", chain, openssl("pkey", "-in", new, *encrypt), "is encrypted"),
+            ("sec1", chain, openssl("pkey", "-in", new, "-traditional", *encrypt), "is encrypted"),
+            ("reversed", openssl("x509", "-in", wild) + chain, key, "is not the first")):
+        c.put("Secret", name, data={"tls.crt": base64.b64encode(certificate).decode(), "tls.key": base64.b64encode(private).decode()})
+        c.ingress(name, tls=[{"secretName": name}])
+        c.told(name, cause)
 
 
 def redirects(c: Bed) -> None:

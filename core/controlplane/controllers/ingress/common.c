@@ -316,18 +316,44 @@ struct key_pair {
     const char *problem;
 };
 
+static bool has_certificate_of(struct str chain, struct str key)
+{
+    enum { TRIED_MAX = 8 }; /* each try parses the key */
+    struct pem_block block;
+    for (int i = 0; i < TRIED_MAX && pem_next(&chain, &block, NULL) == 0; i++)
+        if (cert_matches_key_pem(block.text, key))
+            return true;
+    return false;
+}
+
+/* Of a pair that does not match. key_text: all of tls.key. */
+static const char *mismatch_cause(const struct key_pair *pair, struct str key_text)
+{
+    if (!pair->chain.n)
+        return "tls.crt has no well-formed PEM certificate; convert DER, PKCS #7, PKCS #12 or "
+               "UTF-16";
+    if (str_find(key_text, STR("ENCRYPTED")) >= 0)
+        return "the key is encrypted; decrypt it with `openssl pkey`";
+    if (!pair->key.n)
+        return "tls.key has no well-formed PEM private key";
+    if (has_certificate_of(pair->chain, pair->key))
+        return "the key's certificate is not the first; put it before its issuers";
+    return "the key does not belong to the certificate, or one of them is damaged";
+}
+
 static struct key_pair key_pair_of(struct job *j, const char *namespace, const char *name)
 {
     const struct json *secret = job_get(j, KIND_SECRET, namespace, name);
-    struct key_pair pair = {
-        .chain = pem_blocks(j, secret_get(j, secret, "tls.crt"), STR("CERTIFICATE")),
-        .key = pem_blocks(j, secret_get(j, secret, "tls.key"), STR("PRIVATE KEY"))};
-    if (!cert_matches_key_pem(pair.chain, pair.key))
+    const struct str key_text = secret_get(j, secret, "tls.key");
+    struct key_pair pair = {.chain =
+                                pem_blocks(j, secret_get(j, secret, "tls.crt"), STR("CERTIFICATE")),
+                            .key = pem_blocks(j, key_text, STR("PRIVATE KEY"))};
+    if (!secret)
+        pair.problem = job_text(j, "Secret %s/%s not found", namespace, name);
+    else if (!cert_matches_key_pem(pair.chain, pair.key))
         pair.problem = job_text(
-            j,
-            secret ? "Secret %s/%s must have a certificate in tls.crt and its key in tls.key"
-                   : "Secret %s/%s not found",
-            namespace, name);
+            j, "Secret %s/%s must have a certificate in tls.crt and its key in tls.key: %s",
+            namespace, name, mismatch_cause(&pair, key_text));
     return pair;
 }
 
