@@ -439,6 +439,7 @@ int port_claims_set_ingress(struct port_claims *all, const struct json *ports)
         rc = port_holders_claim(&all->holders, json_path_str(p, "port"), &claim);
     }
     all->holders.ingress_known = rc == 0;
+    all->holders.changed = true; /* its sockets decide which ports are shared */
     poll_soon(all);
     return rc;
 }

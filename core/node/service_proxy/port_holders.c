@@ -7,6 +7,8 @@
 #include "lib/base/limits.h"
 #include "lib/base/mem.h"
 
+#define STORED_SHARED "shared" /* in the record: the ports with `was_own_endpoint` */
+
 static const struct {
     const char *stored; /* in the record */
     const char *name;   /* of a user without a claim */
@@ -24,7 +26,8 @@ struct port {
     bool awaited;    /* its holder from before the start has not been seen yet */
     int64_t left_ms; /* when the holder was first missed; -1: it is there */
     bool ingress_listens;
-    bool is_own_endpoint; /* of the load balancer that claims it */
+    bool is_own_endpoint;  /* of the load balancer that claims it */
+    bool was_own_endpoint; /* at some time during that claim */
     struct net_addr host_ip;
 
     struct {
@@ -85,6 +88,12 @@ int port_holders_load(struct port_holders *h, const struct json *record)
     int rc = 0;
     for (enum port_user user = PORT_PROGRAM; user < PORT_USERS && rc == 0; user++)
         rc = await_holder(h, json_str(json_get(record, users[user].stored)), user);
+    struct str shared = json_str(json_get(record, STORED_SHARED)), name;
+    while (port_list_next(&shared, &name)) {
+        struct port *p = map_get(&h->ports, name);
+        if (p)
+            p->was_own_endpoint = true;
+    }
     return rc;
 }
 
@@ -142,7 +151,7 @@ static void clear_claims(struct port *p, enum port_user user)
     if (user == PORT_INGRESS)
         p->ingress_listens = false;
     if (user == PORT_BALANCER)
-        p->is_own_endpoint = false;
+        p->is_own_endpoint = p->was_own_endpoint = false;
     if (user == PORT_HOST_PORT)
         p->host_ip = (struct net_addr){0};
 }
@@ -168,6 +177,7 @@ bool port_holders_set_own_endpoint(struct port_holders *h, struct str port, bool
     if (!p || p->is_own_endpoint == has_one)
         return false;
     p->is_own_endpoint = has_one;
+    p->was_own_endpoint |= has_one;
     return true;
 }
 
@@ -175,7 +185,13 @@ bool port_holders_set_own_endpoint(struct port_holders *h, struct str port, bool
 
 static bool may_share(const struct port *p, enum port_user user)
 {
-    return p->is_own_endpoint && (user == PORT_PROGRAM || user == PORT_BALANCER);
+    return p->is_own_endpoint && !p->ingress_listens &&
+           (user == PORT_PROGRAM || user == PORT_BALANCER);
+}
+
+static bool is_kept_for_program(const struct port *p)
+{
+    return p->holder == PORT_PROGRAM || (p->holder == PORT_BALANCER && p->was_own_endpoint);
 }
 
 bool port_holders_is_shared(const struct port_holders *h, struct str port)
@@ -375,6 +391,11 @@ struct json *port_holders_record(const struct port_holders *h, struct arena *a)
                 port_list_add(&list, str_of((*p)->name));
         put_list(a, record, users[user].stored, &list);
     }
+    CLEANUP_BUF struct buf shared = {.max_bytes = LIMIT_BODY_BYTES};
+    for (const struct port *const *p = all; p && *p; p++)
+        if ((*p)->was_own_endpoint)
+            port_list_add(&shared, str_of((*p)->name));
+    put_list(a, record, STORED_SHARED, &shared);
     return record;
 }
 
@@ -419,13 +440,13 @@ struct json *port_holders_for_ingress(const struct port_holders *h, struct arena
     struct json *all = json_new(a, JSON_ARRAY);
     for (const struct port *const *at = sorted_ports(h, a); at && *at; at++) {
         const struct port *p = *at;
-        if (p->holder != PORT_PROGRAM &&
+        if (!is_kept_for_program(p) &&
             (!p->holder || p->holder == PORT_INGRESS || !wants(h, p, PORT_INGRESS)))
             continue;
         struct json *entry = json_append(a, all, json_new(a, JSON_OBJECT));
         json_set_cstr(a, entry, "port", p->name);
         json_set_cstr(a, entry, "holder", name_of(p, p->holder));
-        json_set_bool(a, entry, "socket", p->holder == PORT_PROGRAM);
+        json_set_bool(a, entry, "socket", is_kept_for_program(p));
     }
     return all;
 }

@@ -7,7 +7,8 @@
  *  3. A free port goes to a program that listens on it, and otherwise to the oldest claim.
  *  4. The ingress proxy holds a port that it cannot bind for at most PORT_GRACE_MS.
  *  5. A load balancer shares a port with a program that is its endpoint there. Whichever holds it,
- *     the program gets the traffic directly, and neither is a loser.
+ *     the program gets the traffic directly, and neither is a loser. The ingress proxy then leaves
+ *     the port unbound for as long as the load balancer holds it, so that the program can restart.
  *
  * Programs, which include host-network pods and Keelson's other processes, make no claims: they are
  * known by their sockets. Users of one kind are not told apart, since the scheduler, the API server
@@ -50,7 +51,7 @@ struct port_holders { /* set the first group, and zero the rest */
     bool sockets_unknown; /* set by the caller: no load balancer gets a further port */
     bool ingress_known;   /* set by the caller: the ingress proxy has made its claims */
     bool stopping;        /* set by the caller: the node shuts down */
-    bool changed;         /* cleared by the caller: a port has got another holder */
+    bool changed;         /* cleared by the caller: a port may need other rules */
     bool contested;       /* as of the last port_holders_settle: somebody waits */
     bool started;
     int64_t started_ms;

@@ -198,7 +198,8 @@ static void check_sharing(enum port_user first, enum port_user second)
     assert_true(port_holders_set_own_endpoint(&holders, PORT, true));
     assert_int_equal(holder_after(PORT_START_MS), first);
     assert_int_equal(holders.contested, !shared);
-    assert_int_equal(port_holders_is_shared(&holders, PORT), shared || first == PORT_BALANCER);
+    assert_int_equal(port_holders_is_shared(&holders, PORT),
+                     shared || (first == PORT_BALANCER && second != PORT_INGRESS));
     assert_true(port_holders_set_own_endpoint(&holders, PORT, false));
     assert_int_equal(holder_after(PORT_START_MS), first);
     assert_true(holders.contested);
@@ -208,6 +209,27 @@ static void a_balancer_shares_a_port_only_with_a_program_that_is_its_endpoint(vo
 {
     (void)state;
     each_pair(check_sharing);
+}
+
+static bool ingress_may_bind(void)
+{
+    return !json_path_bool(json_first(port_holders_for_ingress(&holders, &arena)), "socket", false);
+}
+
+static void the_ingress_proxy_leaves_a_shared_port_to_a_program_that_restarts(void **state)
+{
+    (void)state;
+    start(NULL);
+    come(PORT_BALANCER, 1);
+    assert_int_equal(holder_after(0), PORT_BALANCER);
+    assert_true(ingress_may_bind());
+    port_holders_set_own_endpoint(&holders, PORT, true);
+    port_holders_set_own_endpoint(&holders, PORT, false);
+    assert_false(ingress_may_bind());
+    start(port_holders_record(&holders, &arena));
+    assert_false(ingress_may_bind());
+    assert_int_equal(holder_after(0), PORT_NOBODY); /* the Service is gone */
+    assert_true(ingress_may_bind());
 }
 
 static int setup(void **state)
@@ -233,6 +255,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(it_does_so_across_a_restart, setup, teardown),
         cmocka_unit_test_setup_teardown(
             a_balancer_shares_a_port_only_with_a_program_that_is_its_endpoint, setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            the_ingress_proxy_leaves_a_shared_port_to_a_program_that_restarts, setup, teardown),
         cmocka_unit_test_setup_teardown(age_breaks_a_tie_on_a_new_node, setup, teardown),
         cmocka_unit_test_setup_teardown(who_served_under_an_older_release_stays, setup, teardown),
         cmocka_unit_test_setup_teardown(an_ingress_proxy_that_cannot_bind_holds_no_port, setup,
