@@ -142,7 +142,9 @@ static const char *check_ca(const char *pem, const char **ret_key)
     while (!key && pem_next(&rest, &block, &err) == 0)
         if (str_ends(block.label, STR("PRIVATE KEY")) &&
             crypto_key_parse(block.text, &key, &err) < 0)
-            return "an unencrypted P-256 private key";
+            break;
+    if (!key)
+        return "an unencrypted EC or RSA private key";
     bool fits = key && cert_is_of_key(str_of(pem), key);
     crypto_key_free(key);
     return fits ? NULL : "the private key that matches the certificate";

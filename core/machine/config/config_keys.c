@@ -59,7 +59,7 @@ const struct config_key config_keys[] = {
          "cluster CA certificate (PEM). Stored on first start; later changes are ignored"},
     {"ca.key", .type = CONFIG_TEXT, .ok = config_pem_ok, .expected = "PEM text",
      .default_text = "generated on first start",
-     .description = "cluster CA private key: P-256, unencrypted PEM"},
+     .description = "cluster CA private key: EC or RSA, unencrypted PEM"},
 
     {"join", .type = CONFIG_OBJECT, .fixed = true, .check = config_take_join},
     {"join.endpoints", .type = CONFIG_LIST, .default_text = "discovered on the LAN by mDNS",

@@ -417,6 +417,14 @@ static void a_ca_that_could_sign_nothing_is_refused(void **state)
     assert_non_null(strstr(err.text, "line 2, column 3: 'cert': expected a CA certificate"));
     assert_int_equal(config_parse("f", buf_str(&strange), &c, &err), -E_INVALID);
     assert_non_null(strstr(err.text, "'key': expected the private key that matches the certificate"));
+
+    /* As `openssl ec -aes256` writes a key. */
+    buf_clear(&plain);
+    buf_append(&plain, strange.data, (size_t)str_find(buf_str(&strange), STR("  key:")));
+    buf_puts(&plain, "  key: |\n    -----BEGIN EC PRIVATE KEY-----\n    Proc-Type: 4,ENCRYPTED\n\n    AAAA\n"
+                     "    -----END EC PRIVATE KEY-----\n");
+    assert_int_equal(config_parse("f", buf_str(&plain), &c, &err), -E_INVALID);
+    assert_non_null(strstr(err.text, "'key': expected an unencrypted"));
 }
 
 static void it_survives_the_way_to_init(void **state)
