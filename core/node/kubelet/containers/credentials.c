@@ -195,6 +195,7 @@ int credentials_for(struct pod *p, struct arena *a, const struct json *spec, con
     struct buf all CLEANUP_BUF = {.max_bytes = FOUND_BYTES};
     struct finding f = {.a = a, .image = whole_name(a, str_of(image)), .all = &all};
     struct credentials c = {.pull = {.image = image, .namespace = str_of(p->namespace)}};
+    const char *missing = NULL; /* the first */
     CLEANUP_JSON_LIST_INDEX struct json_list_index secrets =
         json_list_index_of(json_get(spec, "imagePullSecrets"), "name");
     for (struct json *r = json_first(secrets.list); r; r = r->next) {
@@ -205,11 +206,17 @@ int credentials_for(struct pod *p, struct arena *a, const struct json *spec, con
         if (rc == -E_AGAIN)
             return rc;
         c.incomplete |= rc < 0 && rc != -E_NOT_FOUND && rc != -E_FORBIDDEN;
+        if (rc == -E_NOT_FOUND && !missing && json_path_str(r, "name").n)
+            missing = json_path_cstr(r, "name");
         if (rc < 0)
             continue;
         take_matching(&f, secret, pull_login_member(decode(a, secret, STR(".dockerconfigjson")), "auths"));
         take_matching(&f, secret, decode(a, secret, STR(".dockercfg")));
     }
+    if (missing)
+        events_pod(p, NULL, "Warning", "FailedToRetrieveImagePullSecret",
+                   "imagePullSecrets names the Secret %s/%s, which does not exist: create it, or remove the name",
+                   p->namespace, missing);
     int rc = put_logins(p, a, &all, &c.pull);
     if (rc == 0)
         *ret_credentials = c;

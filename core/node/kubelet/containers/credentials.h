@@ -13,7 +13,8 @@ struct credentials {
     bool incomplete;          /* a secret may exist, but the API server is unavailable */
 };
 
-/* In the arena. -E_AGAIN: a secret is being fetched; -E_NOMEM. Missing and malformed ones are passed over. */
+/* In the arena. -E_AGAIN: a secret is being fetched; -E_NOMEM. Missing and malformed ones are passed over;
+ * an event names the first missing one. */
 int credentials_for(struct pod *p, struct arena *a, const struct json *spec, const char *image,
                     struct credentials *ret_credentials) MUST_CHECK;
 

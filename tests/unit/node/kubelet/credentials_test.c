@@ -84,6 +84,7 @@ static void every_matching_login_is_handed_on_the_nearest_first(void **state)
     world_run(&w, 3000);
     assert_int_equal(rt_count(&w, "image_pull reg.example/team/app:v1 auth=[{\"auth\":\"dGVhbQ==\"},{\"auth\":\"b25l\"},"
                                   "{\"auth\":\"dHdv\"},{\"username\":\"u\",\"password\":\"p\"}]"), 1);
+    assert_true(api_has_event(&w, "FailedToRetrieveImagePullSecret", "default/none"));
 }
 
 static void a_configuration_is_read_as_go_does(void **state)
