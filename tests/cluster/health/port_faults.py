@@ -126,30 +126,30 @@ def conflict(first: User, second: User, **options: Any) -> Case:
 
 def shared(pod_first: bool) -> Case:
     """The pod's probe uses the port too."""
-    def wait_status(h: Observed, listed: bool) -> None:
-        until(lambda: h.api().get("service", "own")["status"]["loadBalancer"], lambda status: bool(status) == listed, pause=0.5)
-
     def check(h: Observed) -> None:
         pods.wait_ready(h, "own")
         until(lambda: answer(h), "own".__eq__, pause=0.5)
         h.observe(3)
-        wait_status(h, True)
+        until(lambda: h.api().get("service", "own")["status"]["loadBalancer"], bool, pause=0.5)
         expect("does not get" not in h.health()[1], h.health()[1])
 
     def run(h: Observed) -> None:
-        pod = pods.pod("own", SERVER.format("own").replace("8080", str(PORT)), nodeName="node1", hostNetwork=True,
+        script = SERVER.format("own").replace("8080", str(PORT))
+        pod = pods.pod("own", script, nodeName="node1", hostNetwork=True,
                        container={"readinessProbe": {"httpGet": {"port": PORT}, "periodSeconds": 1}})
         if pod_first:
             pods.apply(h, pod)
             pods.wait_ready(h, "own")
         pods.apply(h, service("own", "LoadBalancer", port=PORT, targetPort=PORT, nodePort=30081))
-        wait_status(h, True)
-        pods.apply(h, pod)
+        if not pod_first:
+            with objects(h, pods.pod("own", script, nodeName="node1")):  # shows that the node has given the Service the port
+                until(lambda: answer(h), "own".__eq__, pause=0.5)
+            pods.apply(h, pod)
         check(h)
         restart(h)
         check(h)
         h.api().patch("service", "own", {"spec": {"loadBalancerSourceRanges": ["192.0.2.0/24"]}})
-        h.wait_finding("Note: .* does not get")
+        h.wait_finding("Note: the Service default/own does not get" if pod_first else f"Note: {HOST.named}")
         until(lambda: answer(h), ("own" if pod_first else "").__eq__, pause=0.5)
     return Case(f"a balancer shares a port with its {'older' if pod_first else 'newer'} hostNetwork pod", run, nodes=1)
 
