@@ -289,10 +289,21 @@ int launch_find_image_user(struct launch *l, struct err *err)
     return rc == 0 || rc == -E_NOT_FOUND ? 0 : err_set(err, -rc, "%s", cause.text);
 }
 
+/* The image's result stands unless the mounts add the user. They may also hide its group. */
+static int look_up_mounted_user(struct launch *l, int root_fd, struct err *err)
+{
+    const struct users_identity of_image = l->user;
+    const int rc = look_up_user(l, root_fd, err);
+    if (!of_image.groups || (rc == 0 ? l->user.in_passwd : rc != -E_NOT_FOUND))
+        return rc;
+    l->user = of_image;
+    return 0;
+}
+
 int launch_find_user(struct launch *l, int root_fd, struct err *err)
 {
     const struct plan *p = l->plan;
-    const int rc = l->user.in_passwd ? 0 : look_up_user(l, root_fd, err);
+    const int rc = l->user.in_passwd ? 0 : look_up_mounted_user(l, root_fd, err);
     if (p->flags & PLAN_STANDALONE) {
         l->user.groups = p->groups;
         l->user.group_count = p->group_count;

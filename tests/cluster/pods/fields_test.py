@@ -92,6 +92,11 @@ def mounted_users(h: hosts.Hosts) -> None:
                      securityContext=context, restartPolicy="Never"))
         wait_status(h, name, "terminated")
         same(h.api().logs(name), "7 8\n")
+    image = layers.Registry(hosts.NETWORK + ".1").add("group", [layers.busybox(), layers.tar({"etc/group": b"more:x:9:\n"})], User="4242:more")
+    apply(h, pod("covered-group", "echo $(busybox id -u) $(busybox id -G)", EMPTY, restartPolicy="Never", container={
+        "image": image, "imagePullPolicy": "IfNotPresent", "volumeMounts": [{"name": "v", "mountPath": "/etc"}]}))
+    wait_status(h, "covered-group", "terminated")
+    same(h.api().logs("covered-group"), "4242 9\n")
 
 
 def other_kubelets(h: hosts.Hosts) -> None:

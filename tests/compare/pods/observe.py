@@ -37,7 +37,7 @@ def flatten(path: str, value: Any) -> Iterator[tuple[str, str]]:
 
 
 def anonymize(twin: Twin, facts: Facts) -> Facts:
-    names = re.compile(rf"{re.escape(twin.pod)}|{twin.name}|\b{twin.node}\b|api-access-\w+|10\.(244|92)\.\d+\.\d+|[0-9a-f]{{8}}-[-0-9a-f]{{27}}")
+    names = re.compile(rf"{re.escape(twin.pod)}|{twin.name}|{twin.node}|api-access-\w+|10\.(244|92)\.\d+\.\d+|[0-9a-f]{{8}}-[-0-9a-f]{{27}}")
     return {names.sub("*", key): names.sub("*", text) for key, text in facts.items()}
 
 

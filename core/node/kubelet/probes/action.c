@@ -12,8 +12,9 @@
 #include "lib/port/fd.h"
 
 enum { OUTPUT_BYTES = 10 * 1024, MESSAGE_BYTES = 1024, REFUSAL_BYTES = 512 };
+enum { KILLED_CODE = 137, KILLED_WAIT_MS = 1000 };
 
-enum action_kind { ACTION_EXEC, ACTION_NETWORK, ACTION_SLEEP, ACTION_REFUSED };
+enum action_kind { ACTION_EXEC, ACTION_KILLED_EXEC, ACTION_NETWORK, ACTION_SLEEP, ACTION_REFUSED };
 
 struct action {
     struct list link; /* in actions.all */
@@ -22,6 +23,7 @@ struct action {
     enum action_kind kind;
     action_done_fn *done;
     void *ctx;
+    bool hook;
     bool cancelled, asked; /* asked: the answer to exec is still to come */
     uint64_t session; /* 0: none */
     int exit_code;
@@ -163,7 +165,13 @@ void actions_exec_exited(struct actions *all, uint64_t session, const struct run
         if (a->kind != ACTION_EXEC || a->session != session || a->cancelled)
             continue;
         a->exit_code = e->code;
-        exec_over(a);
+        if (a->hook || e->code != KILLED_CODE) {
+            exec_over(a);
+            return;
+        }
+        /* A probe dies with its container, whose exit is reported later and must not count as a failure. */
+        a->kind = ACTION_KILLED_EXEC;
+        loop_timer_set(a->node->loop, &a->timer, KILLED_WAIT_MS);
         return;
     }
 }
@@ -271,6 +279,9 @@ static void on_timer(void *ctx)
     case ACTION_EXEC:
         finish(a, ACTION_FAILURE, "command timed out");
         break;
+    case ACTION_KILLED_EXEC:
+        exec_over(a);
+        break;
     case ACTION_NETWORK:
         finish(a, ACTION_FAILURE, "context deadline exceeded (Client.Timeout exceeded while awaiting headers)");
         break;
@@ -287,6 +298,7 @@ struct action *action_start(struct container *c, const struct json *container, c
     if (!a)
         return NULL;
     a->node = n;
+    a->hook = hook;
     a->done = done;
     a->ctx = ctx;
     buf_init(&a->output, OUTPUT_BYTES);

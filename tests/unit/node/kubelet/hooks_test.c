@@ -92,6 +92,36 @@ static void liveness_failures_restart_the_container(void **state)
     assert_string_equal(STATUS("p1", "containerStatuses.0.restartCount"), "1");
 }
 
+static void kill_a_running_probe(void)
+{
+    w.rt.keep_execs = true;
+    api_put_pod(&w, "p1", "\"restartPolicy\":\"OnFailure\",\"containers\":[{\"name\":\"app\",\"image\":\"i\",\"livenessProbe\":"
+                          "{\"exec\":{\"command\":[\"/check\"]},\"timeoutSeconds\":60,\"failureThreshold\":1}}]");
+    world_run(&w, 12000);
+    rt_exec_exit(&w, 137);
+}
+
+/* The kernel kills a container's other processes before it reports the exit of the first. */
+static void a_probe_that_dies_with_its_container_does_not_fail_it(void **state)
+{
+    (void)state;
+    w.rt.ignore_term = true;
+    kill_a_running_probe();
+    world_run(&w, 100);
+    rt_exit(&w, "app", 0);
+    world_run(&w, 5000);
+    assert_string_equal(STATUS("p1", "phase"), "Succeeded");
+}
+
+static void a_probe_that_is_killed_alone_fails(void **state)
+{
+    (void)state;
+    kill_a_running_probe();
+    world_run(&w, 2000);
+    assert_true(api_has_event(&w, "Unhealthy", "command exited with 137"));
+    assert_int_equal(rt_count(&w, "container_kill app 15"), 1);
+}
+
 static void a_probe_that_cannot_be_started_says_nothing(void **state)
 {
     (void)state;
@@ -183,6 +213,8 @@ int main(void)
         T(a_failing_post_start_hook_stops_the_container),
         T(a_post_start_hook_holds_the_later_containers_back),
         T(liveness_failures_restart_the_container),
+        T(a_probe_that_dies_with_its_container_does_not_fail_it),
+        T(a_probe_that_is_killed_alone_fails),
         T(a_probe_that_cannot_be_started_says_nothing),
         T(an_ending_pod_is_asked_whether_it_is_ready_and_nothing_else),
         T(readiness_follows_its_probe),
