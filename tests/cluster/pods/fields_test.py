@@ -147,6 +147,15 @@ def sources_that_went(h: hosts.Hosts) -> None:
     same(until(lambda: inside(h, "stays", "cat /v/a")), "b")
 
 
+def late_source(h: hosts.Hosts) -> None:
+    mounts = [{"name": "v", "mountPath": "/v"}, {"name": "v", "mountPath": "/one", "subPath": "a"}]
+    apply(h, pod("late", volume={"configMap": {"name": "late", "optional": True}}, container={"volumeMounts": mounts}))
+    wait_ready(h, "late")
+    apply(h, thing("ConfigMap", "late", data={"a": "b"}))
+    h.api().patch("pod", "late", {"metadata": {"annotations": {"refresh": "1"}}})
+    until(lambda: inside(h, "late", "cat /v/a 2>/dev/null || true"), lambda text: text == "b")
+
+
 def longest_names(h: hosts.Hosts) -> None:
     namespace, name, container, volume, secret = "n" * 63, "p" * 62 + "." + "q" * 190, "c" * 63, "v" * 63, "s" * 253
     logs = f"{h.host('node2').data}/logs"
@@ -236,6 +245,7 @@ if __name__ == "__main__":
         ("of a container's runs two are kept, and /etc/hosts outlasts them", old_containers),
         ("a deadline ends pods that run and pods that wait", deadlines),
         ("pods whose Secret went while the kubelet was away restart and are deleted", sources_that_went),
+        ("a subPath that was missing does not hide its file when the source appears", late_source),
         ("a pod with the longest names runs, has logs and events, and leaves nothing", longest_names),
         ("what cannot run says why in its status", rejections),
         ("or in an event", warnings),

@@ -111,6 +111,14 @@ class Inputs(Generator):
         source = volume.get("configMap") or volume.get("secret") or volume.get("downwardAPI") or {}
         return [] if source.get("optional") else [item["path"] for item in source.get("items", [])]
 
+    def is_comparable(self, volume: Case, sub_path: str) -> bool:
+        """Upstream may replace a new token at once, which empties a mount of `..data`. For a subPath that is missing, it creates a
+        directory that hides the file when its source appears (differences.md)."""
+        sources = json.dumps(volume)
+        if sub_path == "..data":
+            return "serviceAccountToken" not in sources
+        return f"{POD}-absent" not in sources or sub_path in (".", "new/directory")
+
     def volume_mounts(self, volumes: list[Case]) -> list[Case]:
         mounts = []
         for i, volume in enumerate(volumes):
@@ -123,7 +131,8 @@ class Inputs(Generator):
             below = ["d/a", "link", "..."] if host or "emptyDir" in volume else ["..data", *self.certain_paths(volume)]
             for k, path in enumerate(self.several(["a", "d", ".", "new/directory", "two words", *below], 2)):
                 sub_path = {"subPath": self.spell(path)} if self.random() < 0.7 else {"subPathExpr": self.choice(["$(NAME)/", "$$(A)", "$(NAME"]) + path[:99]}
-                mounts.append({"name": volume["name"], "mountPath": f"{ROOT}/{i}-{k}", **sub_path})
+                if self.is_comparable(volume, path):
+                    mounts.append({"name": volume["name"], "mountPath": f"{ROOT}/{i}-{k}", **sub_path})
             if self.random() < 0.15:
                 mounts.append({"name": self.choice(volumes)["name"], "mountPath": posixpath.join(place, self.choice(["inner", "in/ner"]))})
         self.shuffle(mounts)
