@@ -152,7 +152,7 @@ def late_source(h: hosts.Hosts) -> None:
     apply(h, pod("late", volume={"configMap": {"name": "late", "optional": True}}, container={"volumeMounts": mounts}))
     wait_ready(h, "late")
     apply(h, thing("ConfigMap", "late", data={"a": "b"}))
-    h.api().patch("pod", "late", {"metadata": {"annotations": {"refresh": "1"}}})
+    h.api().patch("pod", "late", {"metadata": {"annotations": {"refresh": "1"}}}, type="merge")
     until(lambda: inside(h, "late", "cat /v/a 2>/dev/null || true"), lambda text: text == "b")
 
 
