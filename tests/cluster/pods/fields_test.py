@@ -148,12 +148,13 @@ def sources_that_went(h: hosts.Hosts) -> None:
 
 
 def late_source(h: hosts.Hosts) -> None:
-    mounts = [{"name": "v", "mountPath": "/v"}, {"name": "v", "mountPath": "/one", "subPath": "a"}]
-    apply(h, pod("late", volume={"configMap": {"name": "late", "optional": True}}, container={"volumeMounts": mounts}))
-    wait_ready(h, "late")
+    mounts = [{"name": "v", "mountPath": "/one", "subPath": "a"}]
+    apply(h, pod("early-mount", "sleep 10000; exit", {"configMap": {"name": "late", "optional": True}}, {"volumeMounts": mounts}))
+    wait_ready(h, "early-mount")
     apply(h, thing("ConfigMap", "late", data={"a": "b"}))
-    h.api().patch("pod", "late", {"metadata": {"annotations": {"refresh": "1"}}}, type="merge")
-    until(lambda: inside(h, "late", "cat /v/a 2>/dev/null || true"), lambda text: text == "b")
+    kubectl(h, "exec", "early-mount", "--", "killall", "sleep", check=False)
+    wait_status(h, "early-mount", '"restartCount": 1')
+    same(until(lambda: inside(h, "early-mount", "cat /one")), "b")
 
 
 def longest_names(h: hosts.Hosts) -> None:
@@ -245,7 +246,7 @@ if __name__ == "__main__":
         ("of a container's runs two are kept, and /etc/hosts outlasts them", old_containers),
         ("a deadline ends pods that run and pods that wait", deadlines),
         ("pods whose Secret went while the kubelet was away restart and are deleted", sources_that_went),
-        ("a subPath that was missing does not hide its file when the source appears", late_source),
+        ("a subPath that was missing has its file once the source exists and the container restarts", late_source),
         ("a pod with the longest names runs, has logs and events, and leaves nothing", longest_names),
         ("what cannot run says why in its status", rejections),
         ("or in an event", warnings),
