@@ -293,16 +293,43 @@ void restore_and_undo(void)
     restore_one(&DRAW(PRIMARY->objects.claims), true, NULL);
 }
 
+static const char *has_no_restore(const struct claim *claim)
+{
+    const int status = world_request(owner_api(PRIMARY->control), "GET",
+                                     sim_text(RESTORES "%s", claim->name), NULL)
+                           .status;
+    return status == 404 ? NULL : sim_text("the VolumeRestore of %s gives %d", claim->name, status);
+}
+
+/* --all names a claim that its Backup has never backed up, and succeeds without it. */
+static void exclude_if_left(struct restore *r, struct claim *claim, const char *rows_before)
+{
+    const char *rows = site_read(PRIMARY, claim);
+    if (!cstr_eq(rows, rows_before) || ledger_promise(&r->choice, claim->name) ||
+        ledger_judge(&r->choice, claim->name, rows).record)
+        return;
+    UNTIL(has_no_restore(claim));
+    r->included[INDEX(r, claim)] = false;
+    claim->rows = rows;
+}
+
 static void restore_selected(const char *held)
 {
+    const char *rows_before[CLAIMS] = {0};
     for (int app = 0; app < APPS; app++)
         app_stop(app);
     struct restore r = begin_command(held);
     r.interrupted = sim_chance(held ? 2 : 4);
     EACH_CLAIM (claim, PRIMARY)
-        if (claim->selected)
+        if (claim->selected) {
+            rows_before[INDEX(&r, claim)] = site_read(PRIMARY, claim);
             include(&r, claim);
-    finish(&r, run_command(&r, "--all"));
+        }
+    const bool succeeded = run_command(&r, "--all");
+    EACH_INCLUDED (claim, &r)
+        if (succeeded)
+            exclude_if_left(&r, claim, rows_before[INDEX(&r, claim)]);
+    finish(&r, succeeded);
     for (int app = 0; app < APPS; app++)
         app_start(app);
 }
