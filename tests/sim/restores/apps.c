@@ -3,6 +3,7 @@
 
 #include "lib/codec/time.h"
 #include "tests/sim/restores/ledger.h"
+#include "tests/sim/runtime/host/containers.h"
 
 #define CLAIMS_PATH CORE_API "/persistentvolumeclaims/"
 
@@ -45,6 +46,17 @@ void app_start(int app)
 {
     create_pod(app);
     UNTIL(site_is_running(PRIMARY, app) ? NULL : sim_text("%s does not run", app_names[app]));
+}
+
+const char *app_runs_current_pod(int app)
+{
+    const struct json *pod;
+    const char *reason = owner_get(pod_path(app), &pod);
+    const int machine = site_machine_of(PRIMARY, app);
+    for (const struct fake_container *c = NULL; !reason && (c = containers_next(machine, c));)
+        if (cstr_eq(c->pod->uid, json_path_cstr(pod, "metadata.uid")))
+            return NULL;
+    return reason ?: sim_text("the node of %s still runs another cluster's pod", app_names[app]);
 }
 
 void app_stop(int app)

@@ -11,6 +11,8 @@
 
 void app_create(int app); /* with empty volumes, on its node */
 void app_start(int app);
+/* NULL if so. After the restore of a file, a worker runs its former pod until it reconnects. */
+const char *app_runs_current_pod(int app);
 void app_stop(int app);
 void app_delete(int app);              /* with its claims and VolumeRestores */
 void app_adopt_claim(struct claim *c); /* that a command has created */

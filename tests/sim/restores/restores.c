@@ -392,6 +392,7 @@ static const struct file *download_during_restore(const struct backup *b)
     const char *path = sim_text(RESTORES "%s", claim->name);
     faults_stop();
     app_start(claim->app);
+    UNTIL(app_runs_current_pod(claim->app));
     UNTIL(owner_apply(path, sim_text("apiVersion: " MACHINE_VERSION "\nkind: VolumeRestore\n"
                                      "metadata: {name: %s}\nspec: {backupName: %s}",
                                      claim->name, b->name)));
