@@ -76,8 +76,12 @@ class Generator(random.Random):
             if c["app"]["KIND"] == "sidecar" and c["app"].get("FAILURE") in ("exit", "livenessProbe"):
                 for later in containers[i + 1:]:
                     later["app"].pop("FAILURE", None)
+        policy = self.choice(["Always", "OnFailure", "Never"])
+        for c in containers:  # upstream then stops the sandbox, and the pod stays Running without it (differences.md)
+            if policy == c["spec"].get("restartPolicy") == "Never" and c["app"].get("FAILURE") in ("startupProbe", "livenessProbe"):
+                c["spec"].pop("restartPolicyRules", None)
         return {"containers": containers,
-                "spec": {"terminationGracePeriodSeconds": grace, "restartPolicy": self.choice(["Always", "OnFailure", "Never"]),
+                "spec": {"terminationGracePeriodSeconds": grace, "restartPolicy": policy,
                          **self.some(0.8, hostNetwork=[True]), **self.some(0.1, readinessGates=[[{"conditionType": "example.com/a"}]])},
                 "end": self.choice(["delete", "delete", "exit", "deadline"]), **self.some(0.15, changeImage=[True])}
 

@@ -92,6 +92,18 @@ static void liveness_failures_restart_the_container(void **state)
     assert_string_equal(STATUS("p1", "containerStatuses.0.restartCount"), "1");
 }
 
+static void a_restart_rule_applies_after_a_failed_probe(void **state)
+{
+    (void)state;
+    w.rt.exec_code = 1;
+    api_put_pod(&w, "p1", "\"restartPolicy\":\"Never\",\"containers\":[{\"name\":\"app\",\"image\":\"i\",\"restartPolicy\":\"Never\","
+                          "\"restartPolicyRules\":[{\"action\":\"Restart\",\"exitCodes\":{\"operator\":\"NotIn\",\"values\":[1]}}],"
+                          "\"livenessProbe\":{\"exec\":{\"command\":[\"/check\"]},\"periodSeconds\":5,\"failureThreshold\":2}}]");
+    world_run(&w, 7000);
+    assert_true(api_has_event(&w, "Killing", "failed liveness probe"));
+    assert_string_equal(STATUS("p1", "containerStatuses.0.restartCount"), "1");
+}
+
 static void kill_a_running_probe(void)
 {
     w.rt.keep_execs = true;
@@ -213,6 +225,7 @@ int main(void)
         T(a_failing_post_start_hook_stops_the_container),
         T(a_post_start_hook_holds_the_later_containers_back),
         T(liveness_failures_restart_the_container),
+        T(a_restart_rule_applies_after_a_failed_probe),
         T(a_probe_that_dies_with_its_container_does_not_fail_it),
         T(a_probe_that_is_killed_alone_fails),
         T(a_probe_that_cannot_be_started_says_nothing),
