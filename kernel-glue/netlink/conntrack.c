@@ -3,6 +3,7 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
+#include <linux/netfilter/nf_conntrack_common.h>
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/netfilter/nfnetlink_conntrack.h>
 #include <linux/netlink.h>
@@ -65,7 +66,9 @@ static int one(void *ctx, uint16_t message, struct str payload)
     (void)message;
     const struct str original = netlink_attribute(payload, sizeof(struct nfgenmsg), CTA_TUPLE_ORIG);
     const struct str reply = netlink_attribute(payload, sizeof(struct nfgenmsg), CTA_TUPLE_REPLY);
+    const struct str status = netlink_attribute(payload, sizeof(struct nfgenmsg), CTA_STATUS);
     struct conntrack_flow f = read_tuple(w->family, original);
+    f.replied = status.n != 4 || status.p[3] & IPS_SEEN_REPLY; /* big-endian */
     f.answers_from = read_tuple(w->family, reply).from;
     if (!original.n || !w->stale(w->ctx, &f))
         return 0;
@@ -88,7 +91,7 @@ static void put_filter(struct buf *out, const struct conntrack_filter *filter)
     }
     nest = netlink_nest(out, CTA_TUPLE_PROTO);
     netlink_put_u8(out, CTA_PROTO_NUM, filter->protocol);
-    if (filter->to.port && filter->protocol == IPPROTO_UDP) {
+    if (filter->to.port && filter->protocol != IPPROTO_SCTP) {
         flags |= FILTER_PORT;
         netlink_put_u16(out, CTA_PROTO_DST_PORT, htons(filter->to.port));
     }
@@ -97,6 +100,10 @@ static void put_filter(struct buf *out, const struct conntrack_filter *filter)
     nest = netlink_nest(out, CTA_FILTER);
     netlink_put_u32(out, CTA_FILTER_ORIG_FLAGS, flags);
     netlink_nest_end(out, nest);
+    if (filter->unreplied) { /* kernels before 5.15 ignore this */
+        netlink_put_u32(out, CTA_STATUS, 0);
+        netlink_put_u32(out, CTA_STATUS_MASK, htonl(IPS_SEEN_REPLY));
+    }
 }
 
 static int dump(const struct conntrack_filter *filter, struct walk *w)

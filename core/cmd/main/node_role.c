@@ -340,6 +340,16 @@ static void rules_changed(void *ctx)
         proxy_restore(r->proxy);
 }
 
+static void silent_changed(void *ctx)
+{
+    struct node_role *r = ctx;
+    api_client_avoid(r->api, node_silent_nodes(r->node));
+    if (r->proxy)
+        proxy_silent_changed(r->proxy);
+    if (r->ingress)
+        ingress_feed_silent_changed(r->ingress);
+}
+
 static void relay_wanted(void *ctx, bool wanted)
 {
     role_env_demand(((struct node_role *)ctx)->env, ROLE_TUNNEL, wanted);
@@ -459,6 +469,7 @@ static void fill(struct node_role *r, struct node_options *o)
         .relay_wanted = relay_wanted,
         .path_limits = path_limits,
         .keys_changed = keys_changed,
+        .silent_changed = silent_changed,
         .route_probe = &netif_route_probe,
         .ctx = r,
     };
@@ -511,6 +522,7 @@ static void start_when_ready(struct node_role *r)
         .routes = r->announced,
         .services = node_services(r->node),
         .self = node_self(r->node),
+        .silent = node_silent_nodes(r->node),
         .machine = &r->env->start.net,
         .settings = json_get(r->env->settings, "services"),
         .runtime = &r->runtime,
@@ -526,8 +538,8 @@ static void start_when_ready(struct node_role *r)
     };
     if ((rc = proxy_new(&p, &r->proxy)) < 0 || (rc = offline_track(r->offline, proxy_slices(r->proxy))) < 0)
         give_up(r, "service proxy", rc, NULL);
-    else if ((rc = ingress_feed_new(r->env, r->client, p.services, proxy_slices(r->proxy), ingress_ports, r,
-                                    &r->ingress)) < 0)
+    else if ((rc = ingress_feed_new(r->env, r->client, p.services, proxy_slices(r->proxy), p.silent,
+                                    ingress_ports, r, &r->ingress)) < 0)
         give_up(r, "ingress configuration feed", rc, NULL);
     else
         role_env_ready(r->env);

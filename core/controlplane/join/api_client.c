@@ -3,6 +3,7 @@
 
 #include "lib/base/log.h"
 #include "kube/client/cache.h"
+#include "kube/machine_api/silent_nodes.h"
 #include "controlplane/join/api_search.h"
 #include "controlplane/join/cluster_learn.h"
 #include "controlplane/join/find.h"
@@ -213,6 +214,16 @@ static void learn(struct api_client *c)
             join_servers_add(l.list, &l.count, &all[i]);
     if (l.count && (l.count != c->known_count || memcmp(l.list, c->known, l.count * sizeof l.list[0]) != 0))
         use_servers(c, &l, NULL);
+}
+
+static bool is_silent(const void *silent, const struct net_addr *server)
+{
+    return silent_nodes_have_endpoint(silent, NULL, server);
+}
+
+void api_client_avoid(struct api_client *c, const struct silent_nodes *silent)
+{
+    client_https_avoid(&c->client, is_silent, silent);
 }
 
 /* None of the known ones responds, so they are forgotten: this one names the others. */

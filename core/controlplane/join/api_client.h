@@ -10,6 +10,7 @@
 
 struct api_client;
 struct pool_notes;
+struct silent_nodes;
 
 /* connected runs once, from the loop, when the client can be used (requests may still fail and be
  * retried while the server is not up). For the kubelet of a machine that has joined a cluster it runs only
@@ -27,6 +28,8 @@ bool api_client_behind_nat(const struct api_client *c); /* or a firewall: it nee
 void api_client_on_nat_known(struct api_client *c, void (*known)(void *ctx), void *ctx);
 /* Of the role `node`, once connected: opens network.loopback_api_port (loopback_api.h). -E_NOMEM. */
 int api_client_serve_loopback(struct api_client *c, struct pool_notes *notes) MUST_CHECK;
+/* Once connected: leaves an API server on one of these nodes, without waiting for a timeout. */
+void api_client_avoid(struct api_client *c, const struct silent_nodes *silent);
 /* Once connected, on a control plane node: a second client, which never leaves the node's own API server.
  * NULL: out of memory. */
 struct client *api_client_local(struct api_client *c);

@@ -276,6 +276,17 @@ void client_https_set_servers(struct client *client, const struct client_server 
     look_later(s);
 }
 
+void client_https_avoid(struct client *client, bool (*is_down)(const void *ctx, const struct net_addr *server),
+                        const void *ctx)
+{
+    struct https *s = client->self;
+    size_t skipped = 0;
+    while (skipped < s->server_count && is_down(ctx, &s->servers[(s->current + skipped) % s->server_count].addr))
+        skipped++;
+    if (skipped && skipped < s->server_count)
+        use_server(s, (s->current + skipped) % s->server_count);
+}
+
 const struct net_addr *client_https_server(const struct client *client)
 {
     const struct https *s = client->self;

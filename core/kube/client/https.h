@@ -35,6 +35,9 @@ struct client_server {
 /* From now on these, in this order, at most CLIENT_SERVERS of them (more are left out; none: nothing
  * changes). What is connected to one of them stays so. Their names count when server_name is NULL. */
 void client_https_set_servers(struct client *c, const struct client_server *servers, size_t count);
+/* If the one that is used now is known to be down, moves on to the next that is not. */
+void client_https_avoid(struct client *c, bool (*is_down)(const void *ctx, const struct net_addr *server),
+                        const void *ctx);
 /* The one that is used now. */
 const struct net_addr *client_https_server(const struct client *c);
 void client_https_free(struct client *c);

@@ -8,6 +8,7 @@
  */
 #include "kube/client/controller.h"
 #include "kube/machine_api/endpoint_address.h"
+#include "kube/machine_api/silent_nodes.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/json_index.h"
@@ -26,6 +27,7 @@ struct ingress_feed {
     struct client *client;
     struct cache *services, *slices, *sets; /* the last: only while this node serves */
     struct cache_listener *of_services, *of_slices, *of_sets;
+    const struct silent_nodes *silent;
     struct role_link *link;
     struct controller *events; /* a key is a set's name, a reason and a message */
     struct map due[3];         /* names, by enum stage */
@@ -105,7 +107,8 @@ static bool warn_truncated(void *writer, struct object *set)
     return true;
 }
 
-/* The lists of addresses: ready before terminating, IPv4 before IPv6. */
+/* The lists of addresses: those on silent nodes last, ready before terminating, IPv4 before IPv6.
+ */
 static bool write_slice(void *writer, struct object *o)
 {
     struct service_writer *w = writer;
@@ -119,20 +122,22 @@ static bool write_slice(void *writer, struct object *o)
     struct net_addr addr;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     const struct json *slice = object_json(o, &a);
-    struct json *entry = json_new(&a, JSON_OBJECT), *lists[FEED_ADDRESS_LISTS];
+    struct json *entry = json_new(&a, JSON_OBJECT), *lists = json_array_at(&a, entry, "addresses");
     CLEANUP_JSON_INDEX struct json_index ports = json_index_of(json_object_at(&a, entry, "ports"));
     for (const struct json *p = json_first(json_get(slice, "ports")); p; p = p->next)
         json_index_set(&ports, &a, json_path_str(p, "name"), json_clone(&a, json_get(p, "port")));
-    for (size_t i = 0; i < FEED_ADDRESS_LISTS; i++)
-        lists[i] = json_append(&a, json_array_at(&a, entry, "addresses"), json_new(&a, JSON_ARRAY));
     for (const struct json *e = json_first(json_get(slice, "endpoints")); e; e = e->next) {
         const bool ready = json_path_bool(e, "conditions.ready", true);
-        if ((ready || json_path_bool(e, "conditions.serving", false)) &&
-            endpoint_address_parse(json_path_str(slice, "addressType"),
-                                   json_str(json_first(json_get(e, "addresses"))), &addr) &&
-            !net_addr_is_local(&addr))
-            json_append(&a, lists[2 * !ready + (addr.family == 6)],
-                        json_new_cstr(&a, net_addr_format(&addr, false, ip)));
+        if ((!ready && !json_path_bool(e, "conditions.serving", false)) ||
+            !endpoint_address_parse(json_path_str(slice, "addressType"),
+                                    json_str(json_first(json_get(e, "addresses"))), &addr) ||
+            net_addr_is_local(&addr))
+            continue;
+        const bool silent = silent_nodes_have_endpoint(w->feed->silent, e, &addr);
+        const uint32_t list = 4u * silent + 2u * !ready + (addr.family == 6);
+        while (json_count(lists) <= list && !a.failed)
+            json_append(&a, lists, json_new(&a, JSON_ARRAY));
+        json_append(&a, json_at(lists, list), json_new_cstr(&a, net_addr_format(&addr, false, ip)));
     }
     buf_puts(text, buf_len(text) > 1 ? "," : "");
     json_write(text, entry);
@@ -256,6 +261,18 @@ static bool note_set(void *feed, struct object *o)
 {
     set_changed(feed, NULL, o);
     return true;
+}
+
+static bool note_set_services(void *feed, struct object *set)
+{
+    note_services(feed, set, index_set, note_service);
+    return true;
+}
+
+void ingress_feed_silent_changed(struct ingress_feed *f)
+{
+    if (f->sets)
+        cache_each(f->sets, note_set_services, f);
 }
 
 static int report_problem(void *ctx, const char *key, struct arena *a, struct plan *p,
@@ -420,8 +437,8 @@ static void linked(void *ctx, int fd)
 }
 
 int ingress_feed_new(struct role_env *env, struct client *client, struct cache *services,
-                     struct cache *slices, ingress_ports_fn *ports, void *ctx,
-                     struct ingress_feed **ret_feed)
+                     struct cache *slices, const struct silent_nodes *silent,
+                     ingress_ports_fn *ports, void *ctx, struct ingress_feed **ret_feed)
 {
     static const struct cache_handlers handlers = {service_changed, resend_all};
     struct ingress_feed *f = mem_alloc(sizeof *f);
@@ -431,6 +448,7 @@ int ingress_feed_new(struct role_env *env, struct client *client, struct cache *
                                .client = client,
                                .services = services,
                                .slices = slices,
+                               .silent = silent,
                                .ports = ports,
                                .ctx = ctx};
     buf_init(&f->text, FEED_TEXT_BYTES);

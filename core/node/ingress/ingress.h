@@ -28,15 +28,17 @@
 int ingress_role_run(struct role_env *env, struct err *err) MUST_CHECK;
 
 struct ingress_feed;
+struct silent_nodes;
 
 /* ports: all that the proxy wants, as in FEED_PORTS; NULL if it does not run. */
 typedef void ingress_ports_fn(void *ctx, const struct json *ports);
 
-/* services, slices: of all namespaces. They outlive the feed, as do env and client. */
+/* services, slices: of all namespaces. They outlive the feed, as do env, client and silent. */
 int ingress_feed_new(struct role_env *env, struct client *client, struct cache *services,
-                     struct cache *slices, ingress_ports_fn *ports, void *ctx,
-                     struct ingress_feed **ret_feed) MUST_CHECK;
+                     struct cache *slices, const struct silent_nodes *silent,
+                     ingress_ports_fn *ports, void *ctx, struct ingress_feed **ret_feed) MUST_CHECK;
 void ingress_feed_free(struct ingress_feed *f); /* accepts NULL */
+void ingress_feed_silent_changed(struct ingress_feed *f);
 /* The text of FEED_HOLDERS; copied. -E_NOMEM. */
 int ingress_feed_set_holders(struct ingress_feed *f, struct str text) MUST_CHECK;
 

@@ -36,7 +36,7 @@ int feed_text_send(struct role_link *link, enum feed_message type, struct str na
 
 enum {
     FEED_TEXT_BYTES = 18 * 1024 * 1024,
-    FEED_ADDRESS_LISTS = 4,
+    FEED_ADDRESS_LISTS = 8,
     BACKLOG_BYTES = 64 * 1024, /* unsent on one side, from which on the other is not read */
     POOL_IDLE_MS = 60 * 1000,
     /* A connection to a backend gets no new request after this. NetworkPolicies apply only to new

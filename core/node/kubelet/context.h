@@ -45,6 +45,7 @@ struct node {
     struct registration *registration;
     struct routes *routes;
     struct server *server;
+    struct silent_peers *silent_peers;
     struct sources *sources;
     struct op_metrics *op_metrics; /* created on first use */
     struct qos_cgroups *qos_cgroups;

@@ -26,6 +26,7 @@
 #include "node/kubelet/pods.h"
 #include "node/kubelet/policy/policies.h"
 #include "node/kubelet/network/routes.h"
+#include "node/kubelet/network/silent_peers.h"
 #include "node/kubelet/plugins/plugins.h"
 #include "node/kubelet/probes/action.h"
 #include "node/kubelet/resources/eviction.h"
@@ -407,6 +408,8 @@ static int start_parts(struct node *n)
     if (rc == 0)
         rc = path_checks_new(n, &n->path_checks);
     if (rc == 0)
+        rc = silent_peers_new(n, &n->silent_peers);
+    if (rc == 0)
         rc = pods_start(n);
     if (rc == 0)
         rc = static_pods_start(n);
@@ -516,6 +519,7 @@ void node_free(struct node *n)
     events_free(n->events);
     op_metrics_free(n->op_metrics);
     policies_free(n->policies);
+    silent_peers_free(n->silent_peers);
     path_checks_free(n->path_checks);
     routes_free(n->routes);
     network_free(n->network);

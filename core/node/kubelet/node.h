@@ -25,6 +25,7 @@ struct object;
 struct offline;
 struct pool_notes;
 struct rules_host_port;
+struct silent_nodes;
 
 enum node_mark { NODE_READY, NODE_FIRST_POD, NODE_MARKS };
 
@@ -83,8 +84,9 @@ struct node_options {
     void (*relay_wanted)(void *ctx, bool wanted);
     struct node_path_limits (*path_limits)(void *ctx); /* optional */
     void (*keys_changed)(void *ctx); /* optional: those of volumes may have, on the disk */
+    void (*silent_changed)(void *ctx); /* optional: node_silent_nodes has */
     void *ctx;
-    const struct route_probe *route_probe; /* optional: without it, direct routes are not verified */
+    const struct route_probe *route_probe; /* optional: without it, neither direct routes nor peers are probed */
     bool leaving; /* the machine is being reset: its Node is not created again */
     bool appliance; /* it accepts uploaded releases */
     bool selinux; /* the machine runs with it */
@@ -107,6 +109,7 @@ bool node_set_addresses(struct node *n, const struct net_addr *addrs, size_t cou
 /* All Services, for others in this process who need them. The node's own. */
 struct cache *node_services(const struct node *n);
 struct cache *node_self(const struct node *n); /* the same for its own Node */
+const struct silent_nodes *node_silent_nodes(const struct node *n); /* always current, and kept until node_free */
 
 /* The machine is going down: network and CSI volumes are unmounted, and no new pods taken. graceful: all pods are
  * terminated and become Failed. done gets the options' ctx, within shutdown_limit_ms (port/shutdown.h). A further

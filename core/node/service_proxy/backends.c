@@ -10,8 +10,18 @@ enum { KEY_BYTES = 128, COPIED_MAX = 2 * TABLE_ENTRIES_MAX };
 
 /* The first of these that has endpoints applies: ready ones that are meant for this node, for its
  * zone (KEP-3015, KEP-2433), any ready ones, those that terminate but still serve (KEP-1669). A
- * local policy ignores hints. */
-enum choice { FOR_NODE, FOR_ZONE, READY, TERMINATING, LOCAL_READY, LOCAL_TERMINATING, CHOICES };
+ * local policy ignores hints. Endpoints on silent nodes count only if there are no others. */
+enum choice {
+    FOR_NODE,
+    FOR_ZONE,
+    READY,
+    TERMINATING,
+    SILENT_READY,
+    SILENT_TERMINATING,
+    LOCAL_READY,
+    LOCAL_TERMINATING,
+    CHOICES
+};
 
 struct chosen {
     bool known;
@@ -72,18 +82,21 @@ static void read_slice(const struct table_input *in, const struct json *slice, u
                         : by == FOR_ZONE ? "hints.forZones"
                                          : NULL;
     const char *name = by == FOR_NODE ? in->node_name : in->node.zone;
+    const bool terminating =
+        by == TERMINATING || by == SILENT_TERMINATING || by == LOCAL_TERMINATING;
     struct backends *b = &out->backends;
     out->known = true;
     for (const struct json *e = json_first(endpoints); e && !out->lacks_hints; e = e->next) {
         struct net_addr addr;
-        if (!usable(e, by == TERMINATING || by == LOCAL_TERMINATING) ||
+        if (!usable(e, terminating) ||
             (by >= LOCAL_READY && !cstr_eq(json_path_cstr(e, "nodeName"), in->node_name)) ||
             !endpoint_address_parse(json_path_str(slice, "addressType"),
                                     json_str(json_first(json_get(e, "addresses"))), &addr) ||
             addr.family != family)
             continue;
         out->lacks_hints = hints && !json_count(json_path(e, hints));
-        if (hints && !has_name(json_path(e, hints), name))
+        if ((hints && !has_name(json_path(e, hints), name)) ||
+            (by < SILENT_READY && silent_nodes_have_endpoint(in->silent, e, &addr)))
             continue;
         if (!b->at && !(b->at = arena_alloc(in->arena, json_count(endpoints) * sizeof addr)))
             return;
@@ -143,7 +156,7 @@ int backends_of_port(struct backend_index *x, const struct json *port, uint8_t f
         const int rc = collect(x, p, family, by, &c->backends);
         if (rc < 0 || x->in->arena->failed)
             return rc < 0 ? rc : -E_NOMEM;
-        c->known = c->backends.count || by == TERMINATING || by == LOCAL_TERMINATING;
+        c->known = c->backends.count || by == SILENT_TERMINATING || by == LOCAL_TERMINATING;
     }
     *ret_backends = c->backends;
     return 0;

@@ -278,7 +278,8 @@ static int read_service(struct proxy *p, struct str owner)
 {
     struct arena a CLEANUP_ARENA = {0};
     struct table_input in = {
-        .arena = &a, .node_name = p->o.node_name, .node = p->node, .ipvs = p->scheduler, .dns_addr = p->o.dns_addr};
+        .arena = &a, .node_name = p->o.node_name, .node = p->node, .ipvs = p->scheduler, .dns_addr = p->o.dns_addr,
+        .silent = p->o.silent};
     struct slices slices = {.arena = &a};
     const char *namespace, *name;
     arena_init(&a, TABLE_BYTES);
@@ -489,6 +490,12 @@ void proxy_set_range(struct proxy *p, const struct net_prefix *range)
 void proxy_addresses_changed(struct proxy *p)
 {
     port_claims_addresses_changed(p->port_claims);
+}
+
+void proxy_silent_changed(struct proxy *p)
+{
+    p->all_stale = true;
+    schedule(p);
 }
 
 void proxy_shut_down(struct proxy *p)

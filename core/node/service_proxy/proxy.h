@@ -16,6 +16,7 @@
 #include "lib/net/client_pool.h"
 
 struct proxy;
+struct silent_nodes;
 
 struct proxy_link {
     char name[16];
@@ -28,6 +29,7 @@ struct proxy_options {
     struct cache *services;  /* of all namespaces */
     struct cache *self;      /* has this node's Node; may be NULL */
     const struct machine_net *machine; /* kept; for the addresses that the Node lacks; may be NULL */
+    const struct silent_nodes *silent; /* kept; their backends are a last resort; may be NULL */
     const struct json *settings; /* `services` of keelson.yaml */
     const struct json *disabled; /* link/disable.h */
     struct runtime *runtime;
@@ -73,6 +75,7 @@ void proxy_resync(struct proxy *p);
 /* The same after another program has changed the kernel's rules. */
 void proxy_restore(struct proxy *p);
 void proxy_addresses_changed(struct proxy *p); /* those of proxy_options.machine */
+void proxy_silent_changed(struct proxy *p); /* proxy_options.silent has */
 void proxy_shut_down(struct proxy *p); /* pods and programs that stop from now on keep their ports */
 /* The ports of the node that lead to pods, all of them, copied. No rules are made before this was called. */
 int proxy_set_host_ports(struct proxy *p, const struct rules_host_port *ports, size_t count) MUST_CHECK;

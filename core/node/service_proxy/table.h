@@ -2,6 +2,7 @@
 #ifndef PROXY_TABLE_H
 #define PROXY_TABLE_H
 
+#include "kube/machine_api/silent_nodes.h"
 #include "lib/codec/json.h"
 #include "lib/port/rules.h"
 
@@ -21,6 +22,7 @@ struct table_input {
     struct arena *arena; /* the table lives in it */
     const char *node_name;
     struct table_node node;
+    const struct silent_nodes *silent; /* may be NULL */
     bool ipvs;
     bool only_at_node; /* the service proxy is disabled */
     struct { /* the next Service is a load balancer at these addresses of this node */

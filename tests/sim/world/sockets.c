@@ -18,7 +18,7 @@ struct socket {
     enum { IDLE, LISTENING, CONNECTING, CONNECTED, FAILED } state;
     int stream; /* -1: none */
     int peer, error, user_timeout_ms;
-    bool datagrams, filtered;
+    bool datagrams, filtered, probe;
     struct sockaddr_in local, remote;
     int64_t opened_ns, retry_ns;
     struct udp_port udp;
@@ -79,7 +79,8 @@ static unsigned fail_socket(struct socket *s, int error)
 
 static void send_syn(struct socket *s)
 {
-    const struct net_addr to = world_address(s->peer, ntohs(s->remote.sin_port));
+    /* A probe never completes its handshake, so no server sees it, as with a closed port. */
+    const struct net_addr to = world_address(s->peer, s->probe ? 0 : ntohs(s->remote.sin_port));
     close_stream(s);
     s->net.ops->connect(s->net.ctx, &to, &s->stream);
     s->retry_ns = sim.now_ns + MAX(2 * SECOND, sim.now_ns - s->opened_ns);
@@ -332,6 +333,8 @@ static long sys_setsockopt(const union argument *a)
         s->user_timeout_ms = *(const int *)a[3].p;
     if (s && a[1].i == SOL_SOCKET && a[2].i == SO_ATTACH_FILTER)
         s->filtered = true;
+    if (s && a[1].i == IPPROTO_TCP && a[2].i == TCP_QUICKACK)
+        s->probe = !*(const int *)a[3].p;
     return 0;
 }
 

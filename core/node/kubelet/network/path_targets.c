@@ -66,7 +66,19 @@ static bool owns(const struct node *n, const struct json *node, const struct net
     return false;
 }
 
-static bool find_kubelet(const struct json *node, struct net_addr *ret_addr)
+bool path_targets_find_pod(const struct node *n, const struct json *node, const struct json *record,
+                           uint32_t six, struct net_addr *ret_addr)
+{
+    struct net_addr addr;
+    if (net_addr_parse(json_str(json_at(json_get(record, "addresses"), six)), false, &addr) < 0 ||
+        !owns(n, node, &addr))
+        return false;
+    addr.port = CHECK_SOCKET_PORT;
+    *ret_addr = addr;
+    return true;
+}
+
+bool path_targets_find_kubelet(const struct json *node, struct net_addr *ret_addr)
 {
     struct net_addr addr;
     for (const struct json *j = json_first(json_path(node, "status.addresses")); j; j = j->next)
@@ -97,18 +109,17 @@ static void add_peer(struct node *n, struct arena *a, const char *name, uint32_t
     struct path_target t = {.kind = PATH_TO_PEER,
                             .mtu = peer_mtu > 0 && peer_mtu < mtu ? (uint32_t)peer_mtu : mtu,
                             .tunnel = offer_choose(&own, &offer)};
-    if (!find_kubelet(node, &t.from_host) || !str_copy(t.peer, sizeof t.peer, str_of(name)))
+    if (!path_targets_find_kubelet(node, &t.from_host) ||
+        !str_copy(t.peer, sizeof t.peer, str_of(name)))
         return;
     const uint16_t peer_port = (uint16_t)json_path_i64(record, "tunnelPort", 0);
     if (t.tunnel == TUNNEL_UDP && peer_port != path_targets_tunnel_port(n))
         t.other_port = peer_port;
     for (uint32_t six = 0; six < 2; six++) {
-        const struct str addr = json_str(json_at(json_get(record, "addresses"), six));
-        if (net_addr_parse(addr, false, &t.to) < 0 ||
-            t.to.family != network_range(n->network)[six].addr.family || !owns(n, node, &t.to) ||
+        if (!path_targets_find_pod(n, node, record, six, &t.to) ||
+            t.to.family != network_range(n->network)[six].addr.family ||
             !str_format(t.name, sizeof t.name, "node/%s%s", name, six ? "/ipv6" : ""))
             continue;
-        t.to.port = CHECK_SOCKET_PORT;
         all->at[all->count++] = t;
     }
 }
@@ -175,7 +186,7 @@ void path_targets_add_kubelet(struct node *n, char turn[PATH_NAME_BYTES], bool s
     if (str_copy(turn, PATH_NAME_BYTES, str_of(name)) &&
         str_copy(t.peer, sizeof t.peer, str_of(name)) &&
         str_format(t.name, sizeof t.name, "kubelet/%s", name) &&
-        find_kubelet(read_object(&a, nodes, "", name), &t.from_host))
+        path_targets_find_kubelet(read_object(&a, nodes, "", name), &t.from_host))
         all->at[all->count++] = t;
 }
 

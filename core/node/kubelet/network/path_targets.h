@@ -42,6 +42,11 @@ struct path_targets {
 /* Indexes the Nodes. */
 int path_targets_prepare(struct node *n) MUST_CHECK;
 uint16_t path_targets_tunnel_port(const struct node *n);
+/* Where a peer's kernel responds: its kubelet's port, and its check namespace in IPv4 or IPv6, as
+ * its record (kube/health/paths.h) has it. False: the Node has no such address. */
+bool path_targets_find_kubelet(const struct json *node, struct net_addr *ret_addr);
+bool path_targets_find_pod(const struct node *n, const struct json *node, const struct json *record,
+                           uint32_t six, struct net_addr *ret_addr);
 /* own: the addresses of the check namespace. mtu: of this node's pods. */
 void path_targets_choose(struct node *n, struct node_path_limits limits,
                          const struct net_addr own[2], uint32_t mtu,

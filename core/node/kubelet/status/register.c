@@ -5,13 +5,14 @@
  *      |there                      v
  *      +--> PATCH labels --> PATCH status, again each 10 s if it changed, or after 5 min
  *           (only if they differ; a failure is retried and holds up nothing)
- *   GET lease --404--> POST | PUT, each 10 s
+ *   GET lease --404--> POST | PUT, each 10 s, and when the silent peers change
  */
 #include "node/kubelet/status/register.h"
 
 #include <stdio.h>
 
 #include "kube/client/node_writer.h"
+#include "kube/machine_api/silent_nodes.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/codec/patch.h"
@@ -19,6 +20,7 @@
 #include "node/kubelet/admit.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/network/path_checks.h"
+#include "node/kubelet/network/silent_peers.h"
 #include "node/kubelet/status/cloud.h"
 #include "node/kubelet/status/configured.h"
 #include "node/kubelet/status/status.h"
@@ -367,8 +369,9 @@ static struct json *lease_spec(struct registration *r, struct arena *a)
     return spec;
 }
 
-static struct json *new_lease(struct registration *r, struct arena *a)
+static struct json *new_lease(struct registration *r, struct arena *a, bool patch)
 {
+    const char *silent = silent_peers_report(r->node->silent_peers);
     struct json *o = json_new(a, JSON_OBJECT), *owner;
     json_set_cstr(a, o, "apiVersion", "coordination.k8s.io/v1");
     json_set_cstr(a, o, "kind", "Lease");
@@ -376,6 +379,9 @@ static struct json *new_lease(struct registration *r, struct arena *a)
     json_set_path(a, o, "metadata.namespace", json_new_cstr(a, "kube-node-lease"));
     if (r->node->o.disk_id && r->node->o.disk_id[0])
         json_set_cstr(a, json_object_at(a, json_get(o, "metadata"), "annotations"), STORAGE_DISK_ID, r->node->o.disk_id);
+    if (silent || patch)
+        json_set(a, json_object_at(a, json_get(o, "metadata"), "annotations"), SILENT_NODES_ANNOTATION,
+                 silent ? json_new_cstr(a, silent) : json_new(a, JSON_NULL));
     if (r->uid) {
         owner = json_append(a, json_array_at(a, json_get(o, "metadata"), "ownerReferences"),
                             json_new(a, JSON_OBJECT));
@@ -397,7 +403,7 @@ static void lease_patched(void *ctx, const struct client_reply *reply)
         return;
     }
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    int rc = ask(r, "POST", lease_path(r, &a, false), NULL, new_lease(r, &a), renewed, &r->lease_call);
+    int rc = ask(r, "POST", lease_path(r, &a, false), NULL, new_lease(r, &a, false), renewed, &r->lease_call);
     if (rc < 0)
         lease_failed(r, err_text(rc));
 }
@@ -410,7 +416,7 @@ static void on_lease_timer(void *ctx)
     if (r->lease_busy || !r->created)
         return;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    struct json *body = new_lease(r, &a); /* with the owner: join/name_claim.h creates it without */
+    struct json *body = new_lease(r, &a, true); /* with the owner: join/name_claim.h creates it without */
     r->lease_busy = true;
     int rc = ask(r, "PATCH", lease_path(r, &a, true), merge_patch, body, lease_patched, &r->lease_call);
     if (rc < 0)
@@ -465,6 +471,15 @@ void registration_refresh(struct registration *r)
         r->status_again = true;
     else
         loop_timer_set(r->node->loop, &r->status_timer, 0);
+}
+
+/* A request under way has the former content, and may be waiting for a silent server. */
+void registration_renew(struct registration *r)
+{
+    if (r->lease_call)
+        client_cancel(r->node->client, r->lease_call);
+    r->lease_retry_ms = RETRY_FIRST_MS;
+    lease_later(r, 0);
 }
 
 bool registration_reported_ready(const struct registration *r)

@@ -8,6 +8,7 @@
 int registration_new(struct node *n, struct registration **ret_registration) MUST_CHECK;
 void registration_free(struct registration *r);
 void registration_refresh(struct registration *r); /* something in the status changed */
+void registration_renew(struct registration *r); /* something in the lease changed */
 bool registration_done(const struct registration *r); /* the node is there and the lease is renewed */
 bool registration_renewed_within(const struct registration *r, int64_t period_ms); /* the lease */
 /* The API has accepted the latest status that this process has sent, and it says Ready. */

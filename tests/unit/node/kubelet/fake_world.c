@@ -190,7 +190,7 @@ void world_start_node(struct world *w)
         abort();
     struct node_options o = {
         .loop = w->clock.loop, .net = {&net_ops, w}, .client = &w->api.client, .runtime = &w->rt.runtime,
-        .settings = w->settings, .volumes_dir = w->volumes_dir, .node_name = "n1", .addr_count = 1, .cluster_domain = "cluster.local",
+        .settings = w->settings, .volumes_dir = w->volumes_dir, .route_probe = w->route_probe, .node_name = "n1", .addr_count = 1, .cluster_domain = "cluster.local",
         .host_ports = told_host_ports, .ctx = w, .listen_fd = w->listener[0], .serving = (struct tls_context *)&context, .cpu_milli = w->cpus ? w->cpus * 1000 : 4000, .memory_bytes = 8LL << 30, .storage_bytes = 100LL << 30};
     if (net_addr_parse(STR("192.168.1.5"), false, &o.addrs[0]) < 0 ||
         net_prefix_parse(STR("10.244.0.0/16"), &o.pod_range) < 0 ||

@@ -11,7 +11,7 @@
 #include "lib/port/machine_usage.h"
 
 /* ---- time ---- */
-enum { FAKE_FDS = 64 };
+enum { FAKE_FDS = 256 };
 struct fake_clock {
     int64_t now_ns;
     struct loop *loop;
@@ -113,6 +113,7 @@ struct world {
     const struct json *settings; /* of the next node that starts */
     const char *volumes_dir;     /* likewise; NULL: it has no local volumes */
     int cpus;                    /* likewise; 0: four */
+    const struct route_probe *route_probe; /* likewise; or NULL */
     int listener[2]; /* what the node listens on, and the end that announces a connection */
     int pending_fd;
     bool accepts; /* pods' ports answer connections: the other end is `connected` */

@@ -202,6 +202,45 @@ static void only_a_user_s_endpoints_of_kube_dns_take_the_dns_address(void **stat
     }
 }
 
+static void add_silent(struct silent_nodes *silent, const char *node)
+{
+    assert_int_equal(silent_nodes_add(silent, tree(node)), 0);
+}
+
+/* The last byte of each backend. */
+static const char *backends_of(const char *endpoints)
+{
+    const char *text = "";
+    add("{\"spec\":{\"clusterIPs\":[\"10.96.3.4\"],\"ports\":[{\"port\":80}]}}",
+        arena_printf(&arena, "{\"ports\":[{\"port\":8080}],\"endpoints\":[%s]}", endpoints));
+    const struct rules_service *rule = &in.services[in.service_count - 1];
+    for (size_t i = 0; i < rule->backend_count; i++)
+        text = arena_printf(&arena, "%s%d ", text, rule->backends[i].ip[3]);
+    return text;
+}
+
+#define ON(node, number, more) "{\"addresses\":[\"10.0.0." #number "\"],\"nodeName\":\"" node "\"" more "}"
+#define IN_ZONE(name)          ",\"hints\":{\"forZones\":[{\"name\":\"" name "\"}]}"
+#define TERMINATES             ",\"conditions\":{\"ready\":false,\"serving\":true,\"terminating\":true}"
+
+static void endpoints_on_silent_nodes_count_only_if_there_are_no_others(void **state)
+{
+    struct silent_nodes silent = {0};
+    (void)state;
+    add_silent(&silent, "{\"metadata\":{\"name\":\"n2\"},\"status\":{\"addresses\":[{\"type\":\"InternalIP\",\"address\":\"10.0.0.2\"}]}}");
+    add_silent(&silent, "{\"metadata\":{\"name\":\"n4\"}}");
+    in.silent = &silent;
+    in.node.zone[0] = 'a';
+    assert_string_equal(backends_of(ON("n2", 7, "") "," ON("n3", 8, "")), "8 ");
+    assert_string_equal(backends_of(ON("n2", 7, "") "," ON("n4", 8, "")), "7 8 ");
+    assert_string_equal(backends_of("{\"addresses\":[\"10.0.0.2\"]},{\"addresses\":[\"10.0.0.3\"]}"), "3 ");
+    assert_string_equal(backends_of(ON("n2", 7, IN_ZONE("a")) "," ON("n3", 8, IN_ZONE("b"))), "8 ");
+    assert_string_equal(backends_of(ON("n2", 7, "") "," ON("n3", 8, TERMINATES)), "8 ");
+    assert_string_equal(backends_of(ON("n2", 7, "") "," ON("n4", 8, TERMINATES)), "7 ");
+    assert_string_equal(backends_of(ON("n2", 7, TERMINATES)), "7 ");
+    silent_nodes_clear(&silent);
+}
+
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 int main(void)
 {
@@ -214,6 +253,7 @@ int main(void)
         T(hints_count_if_all_ready_endpoints_have_them_and_one_is_for_here),
         T(an_address_that_the_api_has_not_checked_is_no_backend),
         T(a_balancer_without_an_ip_takes_no_port_of_the_node),
+        T(endpoints_on_silent_nodes_count_only_if_there_are_no_others),
         T(what_has_no_rules_gets_none),
         T(only_a_user_s_endpoints_of_kube_dns_take_the_dns_address),
     };
