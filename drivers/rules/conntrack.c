@@ -104,7 +104,7 @@ static void note(struct flow_scan *v, struct map *to, const struct rules_service
     for (enum rules_list which = RULES_BACKENDS; which <= RULES_INSIDE; which++) {
         if (to == &v->now)
             note_backends(v, s, which);
-        else if (s->protocol != RULES_SCTP && loses_backend(v, s, which, map_get(&v->now, target)))
+        else if (s->protocol == RULES_UDP && loses_backend(v, s, which, map_get(&v->now, target)))
             look_at(v, s);
     }
 }
@@ -117,7 +117,7 @@ static void note_changes(struct flow_scan *v)
         note(v, &v->now, &t->services[i]);
     for (size_t i = 0; i < t->former_count; i++)
         note(v, &v->before, &t->former[i]);
-    for (size_t i = 0; i < t->service_count && v->filter.protocol != RULES_TCP; i++) {
+    for (size_t i = 0; i < t->service_count; i++) {
         const struct rules_service *s = &t->services[i];
         if (concerns(v, s) && !map_has(&v->before, key_of(v, &k, &s->vip, s->node_port)))
             look_at(v, s);
@@ -151,8 +151,7 @@ static bool is_stale(void *ctx, const struct conntrack_flow *flow)
     const bool led = !net_addr_same_ip(&flow->to, &flow->answers_from) ||
                      flow->to.port != flow->answers_from.port;
     struct key k;
-    if (flow->protocol != v->filter.protocol || (led && flow->protocol == RULES_SCTP) ||
-        (v->filter.unreplied && (flow->replied || !led)))
+    if (flow->protocol != v->filter.protocol || (led && flow->protocol != RULES_UDP))
         return false;
     for (int node_port = 0; node_port <= (int)own; node_port++) {
         const struct str target = key_of(v, &k, &flow->to, node_port);
@@ -172,10 +171,8 @@ static int flush(const struct family *f, enum rules_protocol protocol, const str
 {
     struct flow_scan v = {.f = f,
                           .t = t,
-                          .filter = {.family = f->number,
-                                     .protocol = (uint8_t)protocol,
-                                     .unreplied = protocol == RULES_TCP},
-                          .needed = !t->partial && protocol != RULES_SCTP};
+                          .filter = {.family = f->number, .protocol = (uint8_t)protocol},
+                          .needed = !t->partial && protocol == RULES_UDP};
     int rc = 0;
     note_changes(&v);
     if (v.needed && !v.filter.to.family)
@@ -194,9 +191,7 @@ static int flush(const struct family *f, enum rules_protocol protocol, const str
 
 int conntrack_flush_stale(const struct family *f, const struct rules_table *t, struct err *err)
 {
-    int rc = flush(f, RULES_TCP, t, err);
-    if (rc == 0)
-        rc = flush(f, RULES_UDP, t, err);
+    int rc = flush(f, RULES_UDP, t, err);
     return rc < 0 ? rc : flush(f, RULES_SCTP, t, err);
 }
 

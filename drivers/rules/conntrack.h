@@ -1,8 +1,7 @@
 /*
  * Deletes stale conntrack entries. UDP and SCTP flows keep their NAT for as long as packets come,
  * so these are deleted: flows to a port that had no Service when they began, and UDP flows whose
- * backend or Service is gone. So are TCP flows to such a backend that it has never replied to: they
- * would take each retransmitted SYN there, and each new connection from the same port.
+ * backend or Service is gone.
  *
  * A change that takes no backend away asks the kernel nothing. Otherwise it is asked once for each
  * family and protocol, for the flows to the changed port if that is only one.

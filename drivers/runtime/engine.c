@@ -163,6 +163,7 @@ static void rules_apply_call(void *self, const struct rules_table *t, runtime_re
     struct err err = {0};
     const int rc = rules_apply(t, &(struct rejections){rejected, ctx}, &err);
     network_watch_applied(((struct engine *)self)->network_watch, t);
+    unanswered_note_change(&((struct engine *)self)->unanswered, t);
     if (t->scheduler[0])
         host_check_add(((struct engine *)self)->host, HOST_IPVS);
     engine_done(done, ctx, rc, &err);
@@ -330,6 +331,7 @@ int engine_open(const struct engine_options *o, struct engine **ret_engine, stru
     e->pods_dir = e->logs_dir = e->volumes_dir = e->run_dir = e->cgroup = e->log_links = e->shim_program = -1;
     e->kubelet_pods.fd = e->kubelet_plugins.fd = -1;
     workers_init(&e->workers, o->loop);
+    unanswered_init(&e->unanswered, o->loop);
     list_init(&e->waiting);
     list_init(&e->to_walk);
     buf_init(&e->message, SHIM_MSG_BYTES);
@@ -381,6 +383,7 @@ void engine_close(struct engine *e)
         return;
     e->events = NULL;
     network_watch_free(e->network_watch);
+    unanswered_done(&e->unanswered);
     check_network_close(e);
     workers_done(&e->workers);
     volume_copies_close(e);

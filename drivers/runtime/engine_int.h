@@ -5,6 +5,7 @@
 #include "lib/base/map.h"
 #include "drivers/prepare/prepare.h"
 #include "drivers/prepare/user_namespace.h"
+#include "drivers/rules/unanswered.h"
 #include "drivers/runtime/engine.h"
 #include "drivers/runtime/shim_link.h"
 #include "drivers/runtime/worker.h"
@@ -30,6 +31,7 @@ struct engine {
     struct map pods, containers, sessions;
     struct workers workers;
     struct network_watch *network_watch; /* NULL until the network is set up */
+    struct unanswered unanswered;
     struct check_network *check_network; /* or NULL */
     const struct runtime_events *events;
     void *events_ctx;

@@ -91,7 +91,7 @@ static void put_filter(struct buf *out, const struct conntrack_filter *filter)
     }
     nest = netlink_nest(out, CTA_TUPLE_PROTO);
     netlink_put_u8(out, CTA_PROTO_NUM, filter->protocol);
-    if (filter->to.port && filter->protocol != IPPROTO_SCTP) {
+    if (filter->to.port && filter->protocol == IPPROTO_UDP) {
         flags |= FILTER_PORT;
         netlink_put_u16(out, CTA_PROTO_DST_PORT, htons(filter->to.port));
     }

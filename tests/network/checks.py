@@ -33,6 +33,7 @@ MODULES = [
     "node_balancers",
     "names",
     "bgp",
+    "silent_nodes",
     "rebooted",  # from here on node2 has CNI plug-ins
     "leased",  # and node3 no IPv6 address
     "balancers",  # last: it kills a node

@@ -20,7 +20,7 @@
 #include "lib/loop/loop.h"
 #include "lib/port/route_probe.h"
 
-enum { PEER_ROUND_MS = 1500, PEER_WATCHED_READY = 3, PEER_WATCHED_MAX = 6, PEER_TURNS = 6 };
+enum { PEER_ROUND_MS = 1500, PEER_WATCHED_READY = 3, PEER_WATCHED_MAX = 6, PEER_TURNS = 12 };
 /* They outlast a pause of two seconds, and 10% packet loss spares one of them. */
 enum { PEER_ATTEMPT_PROBES = 11, PEER_PROBE_MS = 250 };
 

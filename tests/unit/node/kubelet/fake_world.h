@@ -11,7 +11,7 @@
 #include "lib/port/machine_usage.h"
 
 /* ---- time ---- */
-enum { FAKE_FDS = 256 };
+enum { FAKE_FDS = 512 };
 struct fake_clock {
     int64_t now_ns;
     struct loop *loop;

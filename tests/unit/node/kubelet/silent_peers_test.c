@@ -147,11 +147,11 @@ static void switch_off(int first, int last, bool off)
         net.hosts[i].off = off;
 }
 
-static void each_of_nine_peers_is_reported_in_time_and_withdrawn(void **state)
+static void each_of_fifteen_peers_is_reported_in_time_and_withdrawn(void **state)
 {
     (void)state;
-    add_peers(9);
-    for (int i = 1; i <= 9; i++) {
+    add_peers(15);
+    for (int i = 1; i <= 15; i++) {
         const struct net_addr addr = {.family = 4, .ip = {192, 168, 2, (uint8_t)i}};
         world_run(&w, 370);
         assert_string_equal(reported(), "absent");
@@ -282,12 +282,12 @@ static void among_a_hundred_the_next_three_ready_are_watched_with_bounded_probes
         put_peer(i, "Unknown", "");
     net.probes = 0;
     world_run(&w, MINUTE_MS);
-    assert_in_range(net.probes, 1, 8 * 60);
+    assert_in_range(net.probes, 1, 12 * 60);
     switch_off(6, 8, true);
     world_run(&w, DETECT_MS);
     assert_string_equal(reported(), "p006,p007,p008");
     net.hosts[77].off = true;
-    world_run(&w, 28 * 1000);
+    world_run(&w, 15 * 1000);
     assert_string_equal(reported(), "p006,p007,p008,p077");
 }
 
@@ -298,7 +298,7 @@ static void a_node_that_was_cut_off_from_a_hundred_finds_all_again_at_once(void 
     switch_off(1, PEERS, true);
     net.probes = 0;
     world_run(&w, MINUTE_MS);
-    assert_in_range(net.probes, 1, 40 * 60);
+    assert_in_range(net.probes, 1, 50 * 60);
     assert_int_equal(silent_count(), PEERS);
     assert_int_equal(strlen(reported()), 5 * SILENT_NODES_MAX - 1);
     assert_memory_equal(reported(), "p001,p002,p003,", 15);
@@ -311,7 +311,7 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(each_of_nine_peers_is_reported_in_time_and_withdrawn),
+        TEST(each_of_fifteen_peers_is_reported_in_time_and_withdrawn),
         TEST(a_pause_of_two_seconds_or_packet_loss_is_no_silence),
         TEST(neither_is_a_stall_of_the_node_or_a_lack_of_sockets),
         TEST(a_peer_whose_pods_respond_is_not_silent),
