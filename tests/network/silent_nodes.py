@@ -8,7 +8,7 @@ import echo
 from control import expect
 from echo import PORT, PROXIES, answerers, by, call, connect, make, say, server, slice_of
 from testbed import Object, Testbed, becomes, lan
-from waiting import until
+from waiting import DEADLINE, until
 
 PROGRAMS = ["socat"]
 settings = echo.settings
@@ -38,6 +38,7 @@ def removed_backend(h: Testbed) -> None:
     live = pods_slice(h, "moving", e1="node1")
     without_selector(h, "moving", live)
     for port, node in enumerate(PROXIES, 20001):
+        h.on(node, f"echo {2 * DEADLINE} >/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_syn_sent")  # outlasts the wait
         ip = by(h, node, "moving")
         becomes(lambda: call(ip)[0], "e1")
         h.apply(slice_of("moving", [lan(77)], PORT))
