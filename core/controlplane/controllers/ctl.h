@@ -75,7 +75,11 @@ struct ctl_options {
                 void (*done)(void *arg, int rc, struct str token), void *arg);
     /* Sets the warning `key` in the cluster's health, or ends it if text is NULL. May be NULL. */
     void (*warn)(void *ctx, const char *key, const char *text);
+    /* sched_try_moves of the scheduler. NULL: no pod is evicted early. */
+    int (*try_moves)(void *ctx, struct arena *a, const char *const *uids, size_t count,
+                     const char **ret_refusals);
     void *ctx;
+    const struct json *settings; /* keelson.yaml, kept; or NULL */
     const struct ctl_replicas *replicas; /* outlives ctl; NULL: membership is not ours to keep */
     struct stored_format format;
     const struct json *disabled; /* `disable` of keelson.yaml, kept; or NULL */

@@ -19,7 +19,10 @@ struct ctl {
     int (*sign)(void *ctx, const struct json *claims,
                 void (*done)(void *arg, int rc, struct str token), void *arg);
     void (*warn)(void *ctx, const char *key, const char *text);
-    void *client_ctx; /* of all four */
+    int (*try_moves)(void *ctx, struct arena *a, const char *const *uids, size_t count,
+                     const char **ret_refusals);
+    void *client_ctx; /* of all five */
+    const struct json *settings;
     const char *account; /* of the controller being started */
     const struct ctl_replicas *replicas;
     struct stored_format format;

@@ -12,6 +12,7 @@
 #include "controlplane/scheduler/evict.h"
 #include "controlplane/scheduler/extenders/chain.h"
 #include "controlplane/scheduler/metrics.h"
+#include "controlplane/scheduler/moves.h"
 #include "controlplane/scheduler/plugins/plugins.h"
 #include "controlplane/scheduler/preempt.h"
 #include "controlplane/scheduler/queue.h"
@@ -627,6 +628,27 @@ void sched_activate(struct sched *s)
 {
     s->standby = false;
     wake(s);
+}
+
+int sched_try_moves(struct sched *s, struct arena *a, const char *const *uids, size_t count, const char **ret_refusals)
+{
+    struct sched_move *moves = arena_zalloc(a, count * sizeof *moves);
+    const bool decides = s && !s->standby && !json_count(s->extenders.list);
+    if (!moves)
+        return -E_NOMEM;
+    for (size_t i = 0; i < count; i++) {
+        struct sched_placed *p = decides ? map_get(&s->state.placed, str_of(uids[i])) : NULL;
+        moves[i].profile = p && !p->ending ? profile_of(s, p->class->tree) : NULL;
+        moves[i].pod = moves[i].profile ? p : NULL;
+    }
+    if (decides)
+        sched_moves_try(&s->state, a, moves, count);
+    for (size_t i = 0; i < count; i++) {
+        ret_refusals[i] = moves[i].pod ? moves[i].refusal : "another scheduler or an extender places its replacement";
+        if (!ret_refusals[i] && !moves[i].to)
+            return -E_NOMEM;
+    }
+    return 0;
 }
 
 void sched_write_metrics(const struct sched *s, struct buf *out)

@@ -38,6 +38,10 @@ int sched_new(const struct sched_options *o, struct sched **ret_sched, struct er
 void sched_free(struct sched *s);
 /* Ends the standby. The caches must have seen all that the previous scheduler wrote (client/catch_up.h). */
 void sched_activate(struct sched *s);
+/* Whether the pods with these UIDs would be replaced on other nodes if they were deleted; the first get the room
+ * first. Each element of ret_refusals becomes NULL if so, or else the reason. Accepts NULL for s. -E_NOMEM. */
+int sched_try_moves(struct sched *s, struct arena *a, const char *const *uids, size_t count,
+                    const char **ret_refusals) MUST_CHECK;
 /* Appends scheduler_* in Prometheus' text format. Accepts NULL. */
 void sched_write_metrics(const struct sched *s, struct buf *out);
 

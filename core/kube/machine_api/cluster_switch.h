@@ -1,5 +1,5 @@
 /*
- * Switches for defaults that open ports on the nodes. Each is an annotation of the Namespace
+ * Switches for defaults that an upgrade must not change. Each is an annotation of the Namespace
  * kube-system, which the API server sets only when it creates that Namespace. A cluster that was
  * upgraded from a release without the switch, or restored from a backup of one, has it off.
  */
@@ -13,6 +13,8 @@
 #define SWITCH_NODE_LOAD_BALANCERS "keelson.dev/node-load-balancers"
 /* `always`: the default of api.owner_change_requires_delete is false. */
 #define SWITCH_OWNER_CHANGES "keelson.dev/owner-changes-without-delete"
+/* Unless `never`: the default of node_failure.early_eviction is true. */
+#define SWITCH_EARLY_EVICTION "keelson.dev/early-eviction"
 
 /* For messages; name and value are string literals. */
 #define SWITCH_COMMAND(name, value) \

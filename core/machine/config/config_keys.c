@@ -17,6 +17,7 @@
 #include "machine/config/config_kernel.h"
 #include "machine/config/config_keys_firewall.h"
 #include "machine/config/config_keys_network.h"
+#include "machine/config/config_keys_node_failure.h"
 #include "machine/config/config_keys_pods.h"
 #include "machine/config/config_keys_scheduler.h"
 #include "machine/config/config_manifests.h"
@@ -401,6 +402,10 @@ const struct config_key config_keys[] = {
     {"api.owner_change_requires_delete", .type = CONFIG_BOOL, .restarts = RESTART(CONTROL),
      .default_text = "`false`; `true` in a cluster that 0.3.0 or earlier created",
      .description = "changing an object's owners needs the permission to delete it"},
+    {"api.default_toleration_seconds", .type = CONFIG_INTEGER, .restarts = RESTART(CONTROL),
+     .cluster_wide = true, .max = INT32_MAX, .default_text = "300",
+     .description = "how long new pods tolerate a node that is not ready or unreachable, unless "
+                    "they have their own tolerations"},
     {"api.service_account", .type = CONFIG_OBJECT, .restarts = RESTART(CONTROL)},
     {"api.service_account.issuer", .type = CONFIG_TEXT, .max = 255,
      .check = config_check_issuer_url, .default_text = "`https://kubernetes.default.svc.DOMAIN`",
@@ -520,6 +525,8 @@ const struct config_key config_keys[] = {
                     "that etcd; 0 disables compaction"},
 
     SCHEDULER_ROWS,
+
+    NODE_FAILURE_ROWS,
 
     {"services", .type = CONFIG_OBJECT},
     {"services.health_port", .type = CONFIG_INTEGER, .restarts = RESTART(NODE), .max = UINT16_MAX,

@@ -45,14 +45,15 @@ static void expect_alive(const struct machine *m, const struct machine *at, int 
     EXPECT(equals(ready_since(m, at), before));
 }
 
+/* Its kernel responds, so no other node reports it. */
 static void not_ready(void)
 {
     pod_start("a", WORKER, "", "");
-    machine_power_off(WORKER);
+    world_stall(WORKER->id, true);
     BETWEEN(sim.now_ns, 39, 52, equals(ready_of(WORKER), "Unknown"));
     WITHIN(2, equals(condition(pod_path("a"), "Ready"), "False"));
     WITHIN(6, matches(taints_of(WORKER), "node.kubernetes.io/unreachable:NoExecute"));
-    machine_power_on(WORKER);
+    world_stall(WORKER->id, false);
     WITHIN(15, machines_converged() ?: equals(condition(pod_path("a"), "Ready"), "True"));
 }
 
@@ -77,7 +78,8 @@ static void own_api_server_hangs(void)
            owner_failure("/readyz", world_request(owner_api(NODE3->id), "GET", "/readyz", NULL)));
 }
 
-/* The new leader's controllers give the dead node a full grace period, and no other falls. */
+/* The new leader's controllers count the dead node's silence from their start, and no other falls.
+ */
 static void leader_dies(void)
 {
     struct machine *old = current_leader(), *other = old == NODE1 ? NODE2 : NODE1;
@@ -85,7 +87,7 @@ static void leader_dies(void)
     const int64_t since_ns = sim.now_ns;
     machine_power_off(old);
     BETWEEN(since_ns, 0, 5, unless(current_leader() != old, "it still leads"));
-    BETWEEN(since_ns, 50, 58, equals(ready_of(old), "Unknown"));
+    BETWEEN(since_ns, 12, 15, equals(ready_of(old), "Unknown"));
     EXPECT(equals(ready_since(WORKER, other), before));
 }
 

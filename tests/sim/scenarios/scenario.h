@@ -25,6 +25,7 @@ extern const struct scenario trial_scenarios[], trial_pod_scenarios[], firewall_
 extern const struct scenario maintenance_scenarios[], drain_scenarios[];
 extern const struct scenario eviction_scenarios[], pressure_scenarios[], shutdown_scenarios[];
 extern const struct scenario lease_scenarios[], name_scenarios[], virtual_ip_scenarios[];
+extern const struct scenario node_failure_scenarios[];
 extern const struct scenario clock_scenarios[], joining_scenarios[], token_scenarios[],
     restore_scenarios[];
 extern const struct scenario deleted_volume_scenarios[], encryption_scenarios[];

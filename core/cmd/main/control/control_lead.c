@@ -198,6 +198,12 @@ static void set_warning(void *ctx, const char *key, const char *text)
         api_problem_clear(l->o.api, key);
 }
 
+static int try_moves(void *ctx, struct arena *a, const char *const *uids, size_t count, const char **ret_refusals)
+{
+    const struct control_lead *l = ctx;
+    return sched_try_moves(l->promoted ? l->promoted : l->sched, a, uids, count, ret_refusals);
+}
+
 static int start_clients(struct control_lead *l, struct err *err)
 {
     static const char *const groups[] = {NULL};
@@ -227,6 +233,8 @@ static int start_clients(struct control_lead *l, struct err *err)
     set_replicas(l);
     o.format = store_format_port(l->o.store);
     o.warn = set_warning;
+    o.try_moves = try_moves;
+    o.settings = l->o.env->settings;
     o.replicas = l->o.peers ? &l->replicas : NULL;
     crypto_random(&o.seed, sizeof o.seed);
     if ((rc = ctl_new(&o, &l->ctl, err)) < 0)

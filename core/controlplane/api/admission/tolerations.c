@@ -1,9 +1,8 @@
-/* DefaultTolerationSeconds: a pod stays five minutes on a node that is not ready or not reachable.
- */
+/* DefaultTolerationSeconds: how long a pod stays on a node that is not ready or not reachable. */
+#include "controlplane/api/server.h"
 #include "controlplane/api/status.h"
 #include "controlplane/api/write.h"
-
-enum { SECONDS = 300 };
+#include "kube/machine_api/node_failure.h"
 
 static bool tolerates(const struct json *list, const char *key)
 {
@@ -32,7 +31,9 @@ int admit_tolerations(struct write *w)
         json_set_cstr(w->a, t, "key", keys[i]);
         json_set_cstr(w->a, t, "operator", "Exists");
         json_set_cstr(w->a, t, "effect", "NoExecute");
-        json_set_i64(w->a, t, "tolerationSeconds", SECONDS);
+        json_set_i64(w->a, t, "tolerationSeconds",
+                     json_path_i64(w->api->settings, "default_toleration_seconds",
+                                   DEFAULT_TOLERATION_SECONDS));
         json_append(w->a, json_array_at(w->a, spec, "tolerations"), t);
     }
     return w->a->failed ? fail_memory(w->r) : 0;

@@ -215,7 +215,7 @@ void defaults_add_cluster(struct defaults *d)
 {
     static const char switches[] =
         "'annotations':{'" SWITCH_CLASSLESS_INGRESS "':'auto','" SWITCH_NODE_LOAD_BALANCERS
-        "':'auto','" SWITCH_OWNER_CHANGES "':'always'}";
+        "':'auto','" SWITCH_OWNER_CHANGES "':'always','" SWITCH_EARLY_EVICTION "':'always'}";
     for (size_t i = 0; i < NAMESPACES; i++)
         add(d, OBJECT("", "namespaces", "", namespaces[i], .upkeep = DEFAULT_RECREATE),
             "{'metadata':{%s}}",

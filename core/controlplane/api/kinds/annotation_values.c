@@ -174,6 +174,7 @@ static const struct annotation of_node[] = {
 static const struct annotation of_namespace[] = {{SWITCH_CLASSLESS_INGRESS, switch_rule, true},
                                                  {SWITCH_NODE_LOAD_BALANCERS, switch_rule, true},
                                                  {SWITCH_OWNER_CHANGES, switch_rule, true},
+                                                 {SWITCH_EARLY_EVICTION, switch_rule, true},
                                                  {0}};
 /* IngressClass and GatewayClass */
 static const struct annotation of_class[] = {

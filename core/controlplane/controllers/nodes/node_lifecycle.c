@@ -4,27 +4,48 @@
  *
  * Heard is what changes before our eyes: renewals are never compared with our clock, so a node whose
  * clock is wrong is as good as any, and a control plane that has just begun gives everybody the
- * whole grace. Source: kubernetes.io, "Nodes"; upstream's pkg/controller/nodelifecycle.
+ * whole grace.
+ *
+ * A Ready node whose Lease is late, and that other nodes report as silent (node_witnesses.h), is
+ * unresponsive. It becomes Unknown sooner, and some of its pods are evicted early (early_eviction.h).
+ * Its NoExecute taint, from which tolerations count, still waits for the whole grace.
+ *
+ * Keys: "/NODE", and EVICT_KEY "/NODE" for the early evictions. Source: kubernetes.io, "Nodes"; upstream's pkg/controller/nodelifecycle.
  */
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/base/map.h"
+#include "lib/base/str_buffer.h"
 #include "controlplane/controllers/ctl_int.h"
+#include "controlplane/controllers/nodes/early_eviction.h"
+#include "controlplane/controllers/nodes/node_witnesses.h"
 #include "controlplane/controllers/nodes/node_zones.h"
+#include "kube/machine_api/node_failure.h"
 #include "lib/codec/condition.h"
 
-enum { GRACE_MS = 50 * 1000, STARTUP_GRACE_MS = 60 * 1000, CHECK_MS = 5000 };
+#define EVICT_KEY "evict"
+#define UNRESPONSIVE "NodeUnresponsive" /* the reason of the condition Ready */
+#define NODE_LEASES "kube-node-lease"
+
+enum { GRACE_S = 50, UNRESPONSIVE_GRACE_S = 12, EARLY_EVICTION_S = 25 }; /* the defaults of node_failure */
+enum { STARTUP_GRACE_MS = 60 * 1000, CHECK_MS = 5000, FLAPPING_MS = 60 * 60 * 1000 };
 
 struct health { /* of one node, as observed */
     uint64_t renewed, beat; /* hashes of its lease's renewal and of its last heartbeat */
     int64_t heard_ms;
     bool ready, reconciled;
     bool fell; /* it was ready, and no event has said yet that it is not */
+    int64_t explained_ms; /* when its pods were last told why they are not evicted early */
+    int64_t evicted_ms;   /* of its last early eviction */
+    uint64_t evicted_kubelet; /* kubelet_of at that time */
 };
 
 struct lifecycle {
     struct ctl_unit unit;
-    struct cache *nodes, *pods;
+    struct cache *nodes, *pods, *leases;
+    int64_t grace_ms, unresponsive_grace_ms, early_eviction_ms;
+    struct node_witnesses witnesses;
+    struct early_eviction early;
     struct map health; /* by node name */
     struct map removed; /* name of a deleted node -> its uid, until the event is recorded */
     struct node_zones *zones;
@@ -39,6 +60,20 @@ static int64_t now_ms(const struct lifecycle *l)
 static const char *ready_status(const struct json *node)
 {
     return json_path_cstr(ctl_condition(node, "Ready"), "status");
+}
+
+/* Milliseconds until the node counts as silent; 0: it does. */
+static int64_t grace_left(const struct lifecycle *l, const struct json *node, const struct health *h)
+{
+    int64_t grace = ctl_condition(node, "Ready") || l->grace_ms > STARTUP_GRACE_MS ? l->grace_ms : STARTUP_GRACE_MS;
+    int64_t left = h->heard_ms + grace - now_ms(l);
+    return left >= 0 ? left + 1 : 0;
+}
+
+static bool is_marked_unresponsive(const struct json *node)
+{
+    return cstr_eq(ready_status(node), "Unknown") &&
+           cstr_eq(json_path_cstr(ctl_condition(node, "Ready"), "reason"), UNRESPONSIVE);
 }
 
 /* ---- taints ---- */
@@ -90,15 +125,17 @@ static void add_taint(struct arena *a, struct json *to, const struct json *befor
 }
 
 /* A node that had one of the two keeps having one; the first is given in its zone's turn. */
-static bool may_execute(struct lifecycle *l, struct plan *p, const char *name, const struct json *before)
+static bool may_execute(struct lifecycle *l, struct plan *p, const struct json *node, const struct json *before)
 {
+    const char *name = json_path_cstr(node, "metadata.name");
     int64_t wait_ms;
     if (node_zones_all_silent(l->zones))
         return false;
     for (size_t i = 0; i < EXECUTING; i++)
         if (find_taint(before, taints[i].taint, "NoExecute"))
             return true;
-    if (node_zones_turn(l->zones, name, now_ms(l), &wait_ms))
+    wait_ms = is_marked_unresponsive(node) ? grace_left(l, node, map_get(&l->health, str_of(name))) : 0;
+    if (!wait_ms && node_zones_turn(l->zones, name, now_ms(l), &wait_ms))
         return true;
     plan_requeue(p, wait_ms < CHECK_MS ? wait_ms : CHECK_MS);
     return false;
@@ -107,7 +144,7 @@ static bool may_execute(struct lifecycle *l, struct plan *p, const char *name, c
 static struct json *wanted_taints(struct lifecycle *l, struct arena *a, struct plan *p, const struct json *node)
 {
     const struct json *before = json_path(node, "spec.taints");
-    const char *now = plan_now_text(p), *name = json_path_cstr(node, "metadata.name");
+    const char *now = plan_now_text(p);
     struct json *out = json_new(a, JSON_ARRAY);
     for (struct json *t = json_first(before); t; t = t->next)
         if (!managed(t))
@@ -117,7 +154,7 @@ static struct json *wanted_taints(struct lifecycle *l, struct arena *a, struct p
         if (!c || !cstr_eq(json_path_cstr(c, "status"), taints[i].status))
             continue;
         add_taint(a, out, before, taints[i].taint, "NoSchedule", now);
-        if (i < EXECUTING && may_execute(l, p, name, before))
+        if (i < EXECUTING && may_execute(l, p, node, before))
             add_taint(a, out, before, taints[i].taint, "NoExecute", now);
     }
     if (json_path_bool(node, "spec.unschedulable", false))
@@ -190,15 +227,34 @@ static void hear(struct lifecycle *l, struct health *h, uint64_t *last, const st
     *last = now;
 }
 
-/* Milliseconds until the node counts as silent; 0: it does. */
-static int64_t grace_left(const struct lifecycle *l, const struct json *node, const struct health *h)
+/* Milliseconds until its Lease is late; 0: it is. */
+static int64_t until_late(const struct lifecycle *l, const struct health *h)
 {
-    int64_t grace = ctl_condition(node, "Ready") ? GRACE_MS : STARTUP_GRACE_MS;
-    int64_t left = h->heard_ms + grace - now_ms(l);
-    return left >= 0 ? left + 1 : 0;
+    int64_t left = h->heard_ms + l->unresponsive_grace_ms - now_ms(l);
+    return left > 0 ? left : 0;
 }
 
-static void mark_unknown(struct lifecycle *l, struct arena *a, struct plan *p, const struct json *node)
+/* For how long enough other nodes have reported it as silent. Negative: they do not. */
+static int64_t reported_ms(const struct lifecycle *l, const struct json *node)
+{
+    const unsigned needed = cache_count(l->nodes) > 2 ? 2 : 1;
+    if (!node_allows_fast_failover(node))
+        return -1;
+    return node_witnesses_agreed_ms(&l->witnesses, json_path_cstr(node, "metadata.name"), needed,
+                                    l->unresponsive_grace_ms, now_ms(l));
+}
+
+/* A node that has said that it is not ready, as before a reboot, is not. */
+static bool is_unresponsive(const struct lifecycle *l, struct plan *p, const struct json *node, const struct health *h)
+{
+    if (!cstr_eq(ready_status(node), "True") || reported_ms(l, node) < 0)
+        return false;
+    if (until_late(l, h))
+        plan_requeue(p, until_late(l, h));
+    return !until_late(l, h);
+}
+
+static void mark_unknown(struct lifecycle *l, struct arena *a, struct plan *p, const struct json *node, bool unresponsive)
 {
     static const char *const types[] = {"Ready", "MemoryPressure", "DiskPressure", "PIDPressure"};
     struct json *copy = json_clone(a, node), *status = json_object_at(a, copy, "status");
@@ -209,11 +265,15 @@ static void mark_unknown(struct lifecycle *l, struct arena *a, struct plan *p, c
         const struct json *have = ctl_condition(copy, types[i]);
         if (cstr_eq(json_path_cstr(have, "status"), "Unknown"))
             continue;
-        const struct condition_update update = {
+        struct condition_update update = {
             .type = types[i], .status = "Unknown",
             .reason = have ? "NodeStatusUnknown" : "NodeStatusNeverUpdated",
             .message = have ? "Kubelet stopped posting node status." : "Kubelet never posted node status.",
             .now = plan_now_text(p)};
+        if (unresponsive && cstr_eq(types[i], "Ready")) {
+            update.reason = UNRESPONSIVE;
+            update.message = "Kubelet stopped posting node status, and the node does not respond to other nodes.";
+        }
         changed |= condition_set(a, status, &update);
     }
     for (struct json *c = json_first(conditions); c; c = c->next)
@@ -266,6 +326,78 @@ static void mark_pods(struct lifecycle *l, struct arena *a, struct plan *p, cons
     h->fell = false;
 }
 
+/* ---- early evictions ---- */
+
+/* Late nodes count too: when many fail at once, some have no witness left, and are still Ready. */
+static bool most_nodes_fail(const struct lifecycle *l)
+{
+    struct map_iter it;
+    void *value;
+    size_t failing = 0;
+    for (map_iter_init(&l->health, &it); map_iter_next(&l->health, &it, NULL, &value);) {
+        const struct health *h = value;
+        failing += !h->ready || !until_late(l, h);
+    }
+    return 2 * failing > l->health.count;
+}
+
+/* Differs for each start of the node's kubelet. */
+static uint64_t kubelet_of(const struct lifecycle *l, struct arena *a, const char *name)
+{
+    return str_hash(json_path_str(object_json(cache_get(l->leases, NODE_LEASES, name), a), "spec.acquireTime"));
+}
+
+/* It came back from its last early eviction without a restart, so its link had failed. */
+static bool is_flapping(const struct lifecycle *l, const struct health *h, uint64_t kubelet)
+{
+    return h->evicted_kubelet == kubelet && h->heard_ms > h->evicted_ms && now_ms(l) - h->evicted_ms < FLAPPING_MS;
+}
+
+static void report_withheld(struct plan *p, const struct json *node, const char *why)
+{
+    plan_event(p, node, "Warning", "EarlyEvictionSkipped", "node-controller",
+               arena_printf(plan_arena(p), "The node's pods wait until their tolerations end: %s", why));
+}
+
+/* The node's own key enqueues this one every CHECK_MS while the node is marked. */
+static int evict_early(struct lifecycle *l, struct arena *a, struct plan *p, const char *name)
+{
+    const struct json *node = object_json(cache_get(l->nodes, "", name), a);
+    struct health *h = map_get(&l->health, str_of(name));
+    struct ctl_list pods;
+    if (!h || !is_marked_unresponsive(node) || !early_eviction_is_on(&l->early, a))
+        return 0;
+    const int64_t silent_ms = reported_ms(l, node);
+    int64_t wait_ms = l->early_eviction_ms - silent_ms;
+    if (silent_ms < 0 || until_late(l, h))
+        return 0;
+    if (wait_ms > 0) {
+        plan_requeue(p, wait_ms);
+        return 0;
+    }
+    const uint64_t kubelet = kubelet_of(l, a, name);
+    const bool explain = h->explained_ms <= h->heard_ms, flapping = is_flapping(l, h, kubelet);
+    h->explained_ms = now_ms(l);
+    if (flapping || most_nodes_fail(l)) {
+        if (explain)
+            report_withheld(p, node, flapping ? "it has come back from an early eviction without a restart"
+                                              : "more than half of the nodes are failing");
+        return 0;
+    }
+    int rc = early_eviction_select(&l->early, p, name, explain, &pods);
+    if (rc < 0 || !pods.count)
+        return rc;
+    const bool had_turn = plan_failure(p, "DELETE") || plan_failure(p, "PATCH"); /* retries would take all turns */
+    if (!had_turn && !node_zones_turn(l->zones, name, now_ms(l), &wait_ms)) {
+        plan_requeue(p, wait_ms);
+        return 0;
+    }
+    h->evicted_ms = now_ms(l);
+    h->evicted_kubelet = kubelet;
+    early_eviction_evict(&l->early, p, &pods, name, silent_ms / 1000);
+    return 0;
+}
+
 /* ---- nodes that come and go ---- */
 
 /* Older nodes were reported by an earlier leader: thousands of events would delay a failover. */
@@ -305,10 +437,12 @@ static void report_removed(struct lifecycle *l, struct plan *p, const char *name
 static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p, struct err *err)
 {
     struct lifecycle *l = ctx;
-    const char *none, *name;
-    int rc = controller_key(a, key, &none, &name);
+    const char *purpose, *name;
+    int rc = controller_key(a, key, &purpose, &name);
     if (rc < 0)
         return err_set(err, -rc, "key: %s", err_text(rc));
+    if (cstr_eq(purpose, EVICT_KEY))
+        return evict_early(l, a, p, name);
     struct object *o = cache_get(l->nodes, "", name);
     struct json *node = o ? object_json(o, a) : NULL;
     struct health *h = o ? health_of(l, name) : NULL;
@@ -322,9 +456,13 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
         controller_enqueue_after(l->unit.controller, key, CHECK_MS);
     report_registered(p, node, h);
     mark_pods(l, a, p, node, h);
-    if (!left)
-        mark_unknown(l, a, p, node);
+    const bool unresponsive = is_unresponsive(l, p, node, h);
+    if (!left || unresponsive)
+        mark_unknown(l, a, p, node, unresponsive);
     put_taints_and_labels(l, a, p, node);
+    const char *evict_key = is_marked_unresponsive(node) ? arena_printf(a, EVICT_KEY "/%s", name) : NULL;
+    if (evict_key)
+        controller_enqueue(l->unit.controller, evict_key);
     return 0;
 }
 
@@ -396,15 +534,29 @@ static void node_changed(void *unit, struct object *old, struct object *new)
     look_at_all(l);
 }
 
+static void enqueue_reported(void *unit, struct str name)
+{
+    struct lifecycle *l = unit;
+    char key[300];
+    if (map_has(&l->health, name) && str_format(key, sizeof key, "/%.*s", (int)name.n, name.p))
+        controller_enqueue(l->unit.controller, key);
+}
+
 static void lease_changed(void *unit, struct object *old, struct object *new)
 {
     struct lifecycle *l = unit;
     struct arena a CLEANUP_ARENA = {0};
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    struct health *h = new && cstr_eq(new->namespace, "kube-node-lease") ? map_get(&l->health, str_of(new->name)) : NULL;
-    (void)old;
+    const struct object *o = new ? new : old;
+    if (!cstr_eq(o->namespace, NODE_LEASES))
+        return;
+    const struct json *lease = object_read(new, &a);
+    struct health *h = new ? map_get(&l->health, str_of(new->name)) : NULL;
     if (h)
-        hear(l, h, &h->renewed, json_path(object_read(new, &a), "spec.renewTime"));
+        hear(l, h, &h->renewed, json_path(lease, "spec.renewTime"));
+    int rc = node_witnesses_note(&l->witnesses, object_read(old, &a), lease, now_ms(l), enqueue_reported, l);
+    if (rc < 0)
+        log_err("lease of node %s: %s", o->name, err_text(rc));
 }
 
 static void done(struct ctl_unit *unit)
@@ -412,6 +564,7 @@ static void done(struct ctl_unit *unit)
     struct lifecycle *l = (struct lifecycle *)unit;
     map_done(&l->health, mem_free);
     map_done(&l->removed, mem_free);
+    node_witnesses_done(&l->witnesses);
     node_zones_free(l->zones);
 }
 
@@ -422,12 +575,18 @@ int node_lifecycle_start(struct ctl *c)
     if (rc < 0)
         return rc;
     struct lifecycle *l = (struct lifecycle *)u;
+    const struct json *settings = json_get(c->settings, "node_failure");
+    l->grace_ms = 1000 * json_path_i64(settings, "grace_period_seconds", GRACE_S);
+    l->unresponsive_grace_ms = 1000 * json_path_i64(settings, "unresponsive_grace_period_seconds", UNRESPONSIVE_GRACE_S);
+    l->early_eviction_ms = 1000 * json_path_i64(settings, "early_eviction_seconds", EARLY_EVICTION_S);
     u->done = done;
     rc = node_zones_new(&l->zones);
     if (rc == 0)
         rc = ctl_unit_listen(u, "/api/v1/nodes", node_changed, &l->nodes);
     if (rc == 0)
-        rc = ctl_unit_listen(u, "/apis/coordination.k8s.io/v1/leases", lease_changed, NULL);
+        rc = ctl_unit_listen(u, "/apis/coordination.k8s.io/v1/leases", lease_changed, &l->leases);
+    if (rc == 0)
+        rc = early_eviction_init(&l->early, u);
     if (rc == 0)
         rc = ctl_unit_cache(u, "/api/v1/pods", &l->pods);
     return rc < 0 ? rc : cache_index_add(l->pods, "node", ctl_index_pod_node);

@@ -4,6 +4,7 @@
 #include "lib/base/arch.h"
 #include "lib/base/kubernetes.h"
 #include "kube/machine_api/dns_endpoints.h"
+#include "kube/machine_api/node_failure.h"
 #include "lib/codec/condition.h"
 #include "lib/codec/quantity.h"
 #include "lib/codec/time.h"
@@ -46,6 +47,8 @@ struct json *node_object(struct node *n, struct arena *a)
     if (n->o.volumes_dir[0])
         json_set_cstr(a, json_object_at(a, meta, "annotations"), STORAGE_NODE_ENCRYPTS,
                       json_path_bool(n->o.settings, "storage.encrypt", false) ? "true" : "false");
+    json_set_cstr(a, json_object_at(a, meta, "annotations"), NODE_FAST_FAILOVER,
+                  json_path_bool(n->o.settings, "pods.offline_restart", false) ? "" : n->o.os_image);
     if (n->o.cluster_dns.family)
         json_set_cstr(a, json_object_at(a, meta, "annotations"), DNS_SERVED_ANNOTATION,
                       disable_has(json_get(n->o.settings, DISABLE_KEY), PART_DNS) ? "" : n->o.os_image);

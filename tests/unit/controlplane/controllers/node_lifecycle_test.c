@@ -61,6 +61,7 @@ static void begin(const char *nodes, const char *pods)
     unit_list(&f, NODES, 100, nodes);
     unit_list(&f, LEASES, 100, leases);
     unit_list(&f, PODS, 100, pods);
+    objects_sync(&f);
 }
 
 /* The API takes an open write of the node; what it says is returned, and told to the watch. */

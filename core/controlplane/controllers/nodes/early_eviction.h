@@ -1,0 +1,28 @@
+/*
+ * Which pods of a dead node are evicted before their tolerations end: those that have only the
+ * default tolerations, and that would be replaced by a working pod on another node.
+ * node_lifecycle.c decides when a node counts as dead.
+ */
+#ifndef CTL_EARLY_EVICTION_H
+#define CTL_EARLY_EVICTION_H
+
+#include "controlplane/controllers/ctl_int.h"
+
+struct early_eviction {
+    struct ctl *ctl;
+    struct cache *pods, *namespaces, *replica_sets, *replication_controllers;
+};
+
+/* The cache of pods must get the index "node". */
+int early_eviction_init(struct early_eviction *e, struct ctl_unit *u) MUST_CHECK;
+/* By node_failure.early_eviction, or else by the cluster's switch. */
+bool early_eviction_is_on(const struct early_eviction *e, struct arena *a);
+
+/* The node's pods that may go now, in the plan's arena. With `explain`, the others that have the
+ * default tolerations get an event with the reason. -E_NOMEM. */
+int early_eviction_select(const struct early_eviction *e, struct plan *p, const char *node,
+                          bool explain, struct ctl_list *ret_pods) MUST_CHECK;
+void early_eviction_evict(const struct early_eviction *e, struct plan *p,
+                          const struct ctl_list *pods, const char *node, int64_t silent_s);
+
+#endif
