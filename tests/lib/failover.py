@@ -8,7 +8,7 @@ import threading
 import time
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import hosts
 import pods
@@ -19,7 +19,7 @@ SERVER = "cd /tmp; echo $NODE >index.html; exec httpd -f -p 8080"
 CONTAINER = {"env": [{"name": "NODE", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}}]}
 
 
-def workload(name: str, **pod_spec: object) -> pods.Object:
+def workload(name: str, **pod_spec: Any) -> pods.Object:
     """The spec of a Deployment or DaemonSet whose pods respond with their node's name."""
     pod = pods.pod(name, SERVER, container=CONTAINER, nodeName=None, **pod_spec)
     labels = pod["metadata"]["labels"]
