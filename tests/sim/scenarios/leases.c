@@ -62,7 +62,7 @@ static void api_server_dies(void)
 {
     EACH_MEMBER (m) {
         machine_power_off(m);
-        expect_alive(WORKER, m == NODE1 ? NODE2 : NODE1, 30);
+        expect_alive(WORKER, m == NODE1 ? NODE2 : NODE1, 7);
         machine_power_on(m);
         WITHIN(30, machines_converged());
     }
