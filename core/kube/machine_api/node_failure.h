@@ -10,6 +10,9 @@
  * it equals the Node's osImage. */
 #define NODE_FAST_FAILOVER "machine.keelson.dev/fast-failover"
 
+/* The reason of the condition Ready of a Node that was marked on the reports of other nodes. */
+#define NODE_UNRESPONSIVE "NodeUnresponsive"
+
 /* The default of api.default_toleration_seconds, and upstream's. */
 enum { DEFAULT_TOLERATION_SECONDS = 300 };
 

@@ -407,11 +407,14 @@ static void step_clocks(void)
     }
 }
 
+static const char *lease_path(const struct machine *m)
+{
+    return sim_text("/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/%s", m->name);
+}
+
 static const char *reports(const struct machine *witness, const struct machine *m)
 {
-    const char *path = sim_text("/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/%s",
-                                witness->name);
-    return matches(field(path, "metadata.annotations"),
+    return matches(field(lease_path(witness), "metadata.annotations"),
                    sim_text("silent-nodes[^:]*:\"%s", m->name));
 }
 
@@ -486,6 +489,22 @@ static void one_way_partition(void)
     EACH_NODE (m)
         if (m != deaf)
             EXPECT(is_on(m->name, m) ?: lacks(events_of(m->name), "NodeNotReady"));
+}
+
+/* The kubelet corrects the mark when it sees it, and does not wait for its next report. */
+static void brief_outage(void)
+{
+    start_on("shop", WORKER);
+    for (int i = 0; i < 3; i++, task_sleep(15 * SECOND)) {
+        const char *renewal = field(lease_path(WORKER), "spec.renewTime");
+        WITHIN(11, lacks(field(lease_path(WORKER), "spec.renewTime"), renewal));
+        task_sleep(8 * SECOND);
+        isolate(WORKER, true);
+        WITHIN(7, deployment_has_ready("shop", 0));
+        isolate(WORKER, false);
+        WITHIN(3, machine_is_ready(WORKER) ?: deployment_has_ready("shop", 1));
+    }
+    EXPECT(none_is_evicted());
 }
 
 static void flap(int down_s)
@@ -582,6 +601,7 @@ const struct scenario node_failure_scenarios[] = {
     {"node-failure/wrong-witnesses", FOUR_NODES, mislead_two_witnesses_harmless},
     {"node-failure/upgrade", FOUR_NODES, upgrade},
     {"node-failure/one-way-partition", FOUR_NODES, one_way_partition},
+    {"node-failure/brief-outage", FOUR_NODES, brief_outage},
     {"node-failure/flapping-link", FOUR_NODES, flapping_link},
     {"node-failure/site-power-cut", FOUR_NODES, site_power_cut},
     {"node-failure/turns", FOUR_NODES, two_nodes_take_turns},

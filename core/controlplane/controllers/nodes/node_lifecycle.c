@@ -24,7 +24,6 @@
 #include "lib/codec/condition.h"
 
 #define EVICT_KEY "evict"
-#define UNRESPONSIVE "NodeUnresponsive" /* the reason of the condition Ready */
 #define NODE_LEASES "kube-node-lease"
 
 enum { GRACE_S = 50, UNRESPONSIVE_GRACE_S = 12, EARLY_EVICTION_S = 25 }; /* the defaults of node_failure */
@@ -73,7 +72,7 @@ static int64_t grace_left(const struct lifecycle *l, const struct json *node, co
 static bool is_marked_unresponsive(const struct json *node)
 {
     return cstr_eq(ready_status(node), "Unknown") &&
-           cstr_eq(json_path_cstr(ctl_condition(node, "Ready"), "reason"), UNRESPONSIVE);
+           cstr_eq(json_path_cstr(ctl_condition(node, "Ready"), "reason"), NODE_UNRESPONSIVE);
 }
 
 /* ---- taints ---- */
@@ -271,7 +270,7 @@ static void mark_unknown(struct lifecycle *l, struct arena *a, struct plan *p, c
             .message = have ? "Kubelet stopped posting node status." : "Kubelet never posted node status.",
             .now = plan_now_text(p)};
         if (unresponsive && cstr_eq(types[i], "Ready")) {
-            update.reason = UNRESPONSIVE;
+            update.reason = NODE_UNRESPONSIVE;
             update.message = "Kubelet stopped posting node status, and the node does not respond to other nodes.";
         }
         changed |= condition_set(a, status, &update);

@@ -13,8 +13,10 @@
 
 #include "kube/client/node_writer.h"
 #include "kube/machine_api/silent_nodes.h"
+#include "kube/machine_api/node_failure.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
+#include "lib/codec/condition.h"
 #include "lib/codec/patch.h"
 #include "lib/codec/time.h"
 #include "node/kubelet/admit.h"
@@ -56,6 +58,7 @@ struct registration {
     char acquired[TIME_TEXT]; /* this process's first renewal of the lease; or "" */
     struct node_writer creation, labels, status;
     struct client_call *lease_call;
+    struct cache_listener *self_listener;
 };
 
 static const char merge_patch[] = "application/merge-patch+json";
@@ -425,11 +428,24 @@ static void on_lease_timer(void *ctx)
 
 /* ---- life ---- */
 
+/* An outage of a few seconds is enough for that mark, and the node's pods are not ready until it is corrected. */
+static void self_changed(void *ctx, struct object *old, struct object *new)
+{
+    struct arena a CLEANUP_ARENA = {0};
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    if (old && str_is(json_path_str(condition_find(object_read(new, &a), "Ready"), "reason"), NODE_UNRESPONSIVE))
+        registration_refresh(ctx);
+}
+
 int registration_new(struct node *n, struct registration **ret_registration)
 {
+    static const struct cache_handlers handlers = {.changed = self_changed};
     struct registration *r = mem_zalloc(sizeof *r);
-    if (!r)
-        return -E_NOMEM;
+    const int rc = r ? cache_listen(n->self, &handlers, r, &r->self_listener) : -E_NOMEM;
+    if (rc < 0) {
+        mem_free(r);
+        return rc;
+    }
     r->node = n;
     r->lease_retry_ms = RETRY_FIRST_MS;
     node_writer_init(&r->creation, &(struct node_writer_options){
@@ -451,6 +467,7 @@ void registration_free(struct registration *r)
 {
     if (!r)
         return;
+    cache_unlisten(r->self_listener);
     loop_timer_cancel(r->node->loop, &r->status_timer);
     loop_timer_cancel(r->node->loop, &r->lease_timer);
     node_writer_done(&r->creation);
