@@ -64,6 +64,7 @@ RUN_BY = {
     "docs/operate/machines.md#Grant access": "tests/cluster/machine/machine_api_test.py",
     "docs/operate/machines.md#The maintenance lock": "tests/cluster/machine/machine_api_test.py",
     "docs/operate/machines.md#Reset a node": "tests/cluster/machine/machine_api_test.py",
+    "docs/operate/shutdown.md": "tests/boot/cluster_shutdown_long.py",
     "docs/operate/logs.md": LOGS,
     "docs/operate/logs.md#Read the previous boot": RESCUE_BOOT,
     "docs/operate/migrate.md": "tests/boot/migrate_disk_long.py",

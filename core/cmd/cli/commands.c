@@ -138,8 +138,10 @@ const struct cli_command cli_commands[] = {
      "  --no-wait                 return once the request is accepted\n"
      "  --timeout DURATION        how long to wait (default 1h; 0: no limit)\n"
      "  --yes                     do not ask for confirmation; also -y"},
-    {"shutdown", "", shutdown_main, "NODE [FLAG...]",
+    {"shutdown", "", shutdown_main, "NODE|--all [FLAG...]",
      "Powers an appliance off, once its pods have terminated.\n"
+     "  --all                     every appliance; pods start again with their machines\n"
+     "  --deadline DURATION       with --all: until all are off (default 5m; 1m to 1h)\n"
      "  --force                   give pods only 30 seconds; also hurries an earlier request\n"
      "  --no-wait                 return once the request is accepted\n"
      "  --timeout DURATION        how long to wait (default 1h; 0: no limit)\n"

@@ -1,4 +1,5 @@
 /* `keelson reboot`, `shutdown` and `reset`: a dry run, the confirmation, the request, the wait. */
+#include "cmd/cli/cluster_shutdown.h"
 #include "cmd/cli/commands.h"
 #include "cmd/cli/node.h"
 #include "cmd/cli/session.h"
@@ -21,19 +22,30 @@ struct power {
     int64_t timeout_ms;
     const char *node_path, *machine_path;
     const char *node_uid, *boot_id; /* before the request */
-    const char *request;
+    const char *request;            /* "": it was passed to the node without quorum */
+    bool repeated;
     bool control_plane;
     bool begun;    /* the node has taken the request */
     bool api_lost; /* so the outcome cannot be observed */
     int64_t api_seen_ms;
 };
 
+static int post(struct session *s, struct power *p, const char *query, struct err *err);
+
+/* The server's own message offers a recovery that loses writes. */
+static int get(struct session *s, const char *path, struct json **ret_json, struct err *err)
+{
+    const int rc = session_get(s, path, ret_json, err);
+    return rc < 0 && s->status == 503 ? err_set(err, -rc, "the API is starting, or has no quorum")
+                                      : rc;
+}
+
 /* Fails if the node reports that the request has failed. */
 static int follow_request(struct session *s, struct power *p, struct json **ret_machine,
                           struct err *err)
 {
     struct json *machine;
-    const int rc = session_get(s, p->machine_path, &machine, err);
+    const int rc = get(s, p->machine_path, &machine, err);
     if (rc < 0)
         return rc;
     p->api_seen_ms = loop_now_ms(s->loop);
@@ -68,7 +80,7 @@ static int check_rebooted(struct session *s, void *ctx, struct err *err)
 {
     struct power *p = ctx;
     struct json *node, *machine = NULL;
-    int rc = session_get(s, p->node_path, &node, err);
+    int rc = get(s, p->node_path, &node, err);
     if (rc < 0)
         return rc;
     if (cstr_eq(json_path_cstr(node, "status.nodeInfo.bootID"), p->boot_id)) {
@@ -95,6 +107,13 @@ static int check_shut_down(struct session *s, void *ctx, struct err *err)
     struct power *p = ctx;
     struct json *machine = NULL;
     const int rc = follow_request(s, p, &machine, err);
+    if (rc < 0 && s->status == 503 && !p->repeated) { /* quorum was lost before the node took it */
+        struct power again = *p;
+        struct err ignored = {0};
+        p->repeated = true;
+        if (post(s, &again, "", &ignored) == 0 && !again.request[0])
+            return 1;
+    }
     if (rc < 0)
         return after_failure(s, p, rc);
     return p->begun ? 1 : still_waiting(s, p, machine);
@@ -130,7 +149,8 @@ static int post(struct session *s, struct power *p, const char *query, struct er
     struct json *body = json_new(a, JSON_OBJECT), *status;
     json_set_cstr(a, body, "apiVersion", MACHINE_API_VERSION);
     json_set_cstr(a, body, "kind", "PowerRequest");
-    json_set_cstr(a, body, "nodeUID", p->node_uid);
+    if (p->node_uid[0])
+        json_set_cstr(a, body, "nodeUID", p->node_uid);
     if (p->force)
         json_set_bool(a, body, "force", true);
     if (p->keep_configuration)
@@ -153,12 +173,16 @@ static int post(struct session *s, struct power *p, const char *query, struct er
 
 static int run(struct session *s, struct power *p, struct err *err)
 {
-    struct json *node;
+    struct json *node = NULL;
     p->node_path = session_path(s, "/api/v1/nodes/", p->node, "");
     p->machine_path = session_path(s, MACHINE_API "/nodemachines/", p->node, "");
     int rc = session_open(s, err);
-    if (rc < 0 || (rc = session_get(s, p->node_path, &node, err)) < 0)
+    if (rc < 0)
         return rc;
+    rc = session_get(s, p->node_path, &node, err);
+    if (rc < 0 && (p->action == &reset_action || s->status != 503))
+        return rc;
+    p->no_wait |= !node; /* without quorum, the outcome cannot be observed */
     p->node_uid = json_path_cstr(node, "metadata.uid");
     p->boot_id = json_path_cstr(node, "status.nodeInfo.bootID");
     p->control_plane = node_is_control_plane(node);
@@ -171,6 +195,11 @@ static int run(struct session *s, struct power *p, struct err *err)
         return rc;
     if ((rc = post(s, p, "", err)) < 0)
         return s->sent && !s->status ? err_wrap(err, rc, "the request may have been accepted") : rc;
+    if (!p->request[0]) {
+        terminal_line(stdout, "The cluster has no quorum; %s has begun its %s.", p->node,
+                      p->action->name);
+        return 0;
+    }
     p->api_seen_ms = loop_now_ms(s->loop);
     if (!p->no_wait && (rc = session_wait(s, p->timeout_ms, p->action->check, p, err)) < 0)
         return rc;
@@ -185,15 +214,19 @@ static int run(struct session *s, struct power *p, struct err *err)
 static int power_main(const struct power_action *action, int argc, char **argv)
 {
     struct power p = {.action = action, .timeout_ms = DEFAULT_TIMEOUT_MS};
-    const char *timeout = NULL;
-    const struct args_option options[] = {{"--timeout", &timeout}, {0}};
-    const struct args_switch switches[] = {
-        {"--yes", &p.yes},
-        {"-y", &p.yes},
-        {"--no-wait", &p.no_wait},
-        {"--force", &p.force},
-        {action == &reset_action ? "--keep-configuration" : NULL, &p.keep_configuration},
-        {0}};
+    const bool shuts_down = action == &shutdown_action;
+    const char *timeout = NULL, *deadline = NULL;
+    bool all = false;
+    const struct args_option options[] = {
+        {"--timeout", &timeout}, {shuts_down ? "--deadline" : NULL, &deadline}, {0}};
+    const struct args_switch keep = {action == &reset_action ? "--keep-configuration" : NULL,
+                                     &p.keep_configuration};
+    const struct args_switch switches[] = {{"--yes", &p.yes},
+                                           {"-y", &p.yes},
+                                           {"--no-wait", &p.no_wait},
+                                           {"--force", &p.force},
+                                           shuts_down ? (struct args_switch){"--all", &all} : keep,
+                                           {0}};
     struct args args = {
         .options = options, .switches = switches, .ret_words = &p.node, .max_words = 1};
     struct session s;
@@ -201,8 +234,17 @@ static int power_main(const struct power_action *action, int argc, char **argv)
     if (!session_parse(&s, argc, argv, &args) ||
         !args_duration("--timeout", timeout, &p.timeout_ms))
         return 2;
+    if (all && p.node)
+        return args_error("shutdown takes either a NODE or --all");
+    if (deadline && (!all || p.force))
+        return args_error("--deadline requires --all, and excludes --force");
+    if (all) {
+        const struct cluster_shutdown_flags flags = {deadline, p.timeout_ms, p.force, p.yes,
+                                                     p.no_wait};
+        return cluster_shutdown_run(&s, &flags);
+    }
     if (!p.node || !p.node[0])
-        return args_error("%s requires a NODE", action->name);
+        return args_error("%s requires a NODE%s", action->name, shuts_down ? " or --all" : "");
     return session_finish(&s, run(&s, &p, &err), &err);
 }
 

@@ -3,9 +3,6 @@
 #include "cmd/main/node_role.h"
 
 #include <net/if.h>
-#include <sys/statvfs.h>
-#include <sys/sysinfo.h>
-#include <sys/utsname.h>
 #include <unistd.h>
 
 #include "lib/base/kubernetes.h"
@@ -21,6 +18,7 @@
 #include "node/ingress/ingress.h"
 #include "machine/init/cluster_review.h"
 #include "machine/init/machine.h"
+#include "machine/init/node_facts.h"
 #include "machine/init/settings_review.h"
 #include "controlplane/join/api_client.h"
 #include "controlplane/join/certificate_report.h"
@@ -52,16 +50,6 @@
 #include "node/service_proxy/proxy.h"
 #include "lib/net/pool_notes.h"
 
-enum { ID_BYTES = 64 };
-
-struct facts { /* of the machine, for the Node object */
-    struct utsname system;
-    char boot_id[ID_BYTES], machine_id[ID_BYTES];
-    int64_t cpu_milli, memory_bytes, storage_bytes;
-    int data_fd; /* the path to it may be closed to this role's user */
-    bool ran_before;
-};
-
 enum { AGENT_DELAY_MS = 10000 }; /* if the node does not become Ready */
 
 struct node_role {
@@ -88,7 +76,7 @@ struct node_role {
     struct loop_timer agent_start;
     struct pool_notes pool_notes;
     int pod_namespaces_fd;
-    struct facts facts;
+    struct node_facts facts;
     struct offline *offline;
     struct cluster_review review;
     char disk_id[DISK_ID_DIGITS + 1];
@@ -106,36 +94,19 @@ static void give_up(struct node_role *r, const char *what, int rc, const struct 
 
 /* ---- facts ---- */
 
-static void read_id(const char *path, char *id)
-{
-    char text[ID_BYTES * 2];
-    size_t n;
-    if (file_read(FILE_HERE, path, text, sizeof text, &n, NULL) == 0)
-        str_shorten(id, ID_BYTES, str_trim(str_make(text, n)));
-}
-
-static char system_uuid[ID_BYTES]; /* empty if the firmware has none */
+static char system_uuid[NODE_FACTS_ID_BYTES]; /* empty if the firmware has none */
 
 void node_role_read_system_uuid(void)
 {
-    read_id("/sys/class/dmi/id/product_uuid", system_uuid);
+    node_facts_read_id("/sys/class/dmi/id/product_uuid", system_uuid);
 }
 
 static void learn(struct node_role *r)
 {
-    struct facts *f = &r->facts;
-    struct sysinfo info;
-    struct statvfs fs;
-    uname(&f->system);
-    read_id("/proc/sys/kernel/random/boot_id", f->boot_id);
+    struct node_facts *f = &r->facts;
+    node_facts_read(f, dup(r->env->sockets[ROLE_SOCKET_DIR]));
     machine_id_read(r->env->start.node_name, f->machine_id);
-    f->cpu_milli = sysconf(_SC_NPROCESSORS_ONLN) * 1000;
-    if (sysinfo(&info) == 0)
-        f->memory_bytes = (int64_t)info.totalram * info.mem_unit;
-    f->data_fd = dup(r->env->sockets[ROLE_SOCKET_DIR]);
     f->ran_before = disk_id_load(f->data_fd, r->disk_id);
-    if (fstatvfs(f->data_fd, &fs) == 0)
-        f->storage_bytes = (int64_t)fs.f_blocks * (int64_t)fs.f_frsize;
 }
 
 /* ---- the machine agent ---- */
@@ -160,6 +131,18 @@ static void pods_terminated(void *ctx)
 static bool terminate_pods(void *ctx, bool hurry, struct err *waiting)
 {
     return node_terminate_pods(((struct node_role *)ctx)->node, hurry, pods_terminated, waiting);
+}
+
+static enum suspend_progress suspend_pods(void *ctx, struct suspend_request request, struct err *waiting)
+{
+    return node_suspend_pods(((struct node_role *)ctx)->node, request, waiting);
+}
+
+static int request_power(void *ctx, bool reboot, bool force, struct err *err)
+{
+    const struct node_role *r = ctx;
+    return r->agent ? machine_agent_request_power(r->agent, reboot, force, err)
+                    : err_set(err, E_UNAVAILABLE, "the node is starting: try again in a few seconds");
 }
 
 static bool is_shutting_down(void *ctx)
@@ -259,6 +242,7 @@ static void start_agent(void *ctx)
         .joined = s->join.role != JOIN_NONE,
         .dir_fd = r->facts.data_fd,
         .terminate_pods = terminate_pods,
+        .suspend_pods = suspend_pods,
         .restart = restart,
         .is_shutting_down = is_shutting_down,
         .event = agent_event,
@@ -420,7 +404,7 @@ static bool link_of(const struct net_addr *addr, struct proxy_link *ret_link)
 static void fill(struct node_role *r, struct node_options *o)
 {
     const struct role_start *s = &r->env->start;
-    const struct facts *f = &r->facts;
+    const struct node_facts *f = &r->facts;
     STR_MUST_FORMAT(r->volumes_dir, sizeof r->volumes_dir, "%s/volumes", s->data_dir);
     STR_MUST_FORMAT(r->os_image, sizeof r->os_image, "Keelson %s", keelson_version);
     *o = (struct node_options){
@@ -470,6 +454,7 @@ static void fill(struct node_role *r, struct node_options *o)
         .path_limits = path_limits,
         .keys_changed = keys_changed,
         .silent_changed = silent_changed,
+        .request_power = request_power,
         .route_probe = &netif_route_probe,
         .ctx = r,
     };

@@ -17,6 +17,7 @@
 #include "controlplane/api/machine/machine.h"
 #include "controlplane/api/machine/namespace_restore.h"
 #include "controlplane/api/machine/node_configuration.h"
+#include "controlplane/api/machine/power.h"
 #include "controlplane/api/machine/quorum.h"
 #include "controlplane/api/auth/auth.h"
 #include "controlplane/api/auth/console_login.h"
@@ -537,6 +538,8 @@ static void on_current(void *ctx, int rc)
         find_resource(r); /* this replica may have lacked its CRD until now */
     if (r->ended)
         write_done(r);
+    else if (rc < 0 && power_takes_without_quorum(r, rc))
+        dispatch_current(r);
     else if (rc == -E_UNAVAILABLE)
         quorum_fail(r);
     else if (rc < 0) /* nothing was done yet */

@@ -130,6 +130,7 @@ struct api_request {
     size_t warning_count, path_warnings; /* the first ones are of the path: no attempt drops them */
     unsigned attempts;
     bool dry_run;
+    bool without_quorum; /* it is served from this replica, which may be behind */
     bool redacts; /* redaction.h */
     const struct json *delete_options; /* of the body and the query together, for admission */
     struct flow_entry *flow; /* waits, or holds seats; flow/flow.h */

@@ -360,7 +360,7 @@ static void kubelet_opened(void *ctx)
     struct conn *conn = c->kubelet;
     CLEANUP_FREE struct http_header *headers = alloc_headers(c);
     size_t n = headers ? kept_headers(c, headers) : 0;
-    bool streamed = c->has_body && !c->upgrade;
+    bool streamed = c->held && c->has_body && !c->upgrade; /* control has consumed any other */
     struct http_call_options o = {.loop = c->front->loop,
                                   .method = c->method,
                                   .target = c->target,

@@ -20,7 +20,7 @@
     X(FAULTS, "faults", operation_faults, BY_NODE, 300, ON_HOST | WITH_SETTINGS)                   \
     X(RESET, "reset", operation_reset, BY_NODE, 60, EXCLUSIVE)                                     \
     X(REBOOT, "reboot", operation_shut_down, BY_NODE, 60, EXCLUSIVE)                               \
-    X(SHUTDOWN, "shutdown", operation_shut_down, BY_NODE, 60, EXCLUSIVE)                           \
+    X(SHUTDOWN, "shutdown", operation_shut_down, BY_NODE, 60, 0) /* a battery cannot wait */       \
     X(INSTALL_HARDWARE, "install-hardware", operation_install_hardware, BY_INSTALLER, 60, 0)       \
                                                                                                    \
     /* Logs and rescue */                                                                          \

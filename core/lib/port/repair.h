@@ -3,7 +3,8 @@
  *
  *   POST nodemachines/NODE/ACTION?QUERY  -->  POST /repair/ACTION?QUERY on the kubelet's port
  *
- * docs/operate/repair.md lists the actions and their parameters.
+ * docs/operate/repair.md lists the actions and their parameters. Without quorum, `reboot` and
+ * `shutdown` take the same route.
  */
 #ifndef PORT_REPAIR_H
 #define PORT_REPAIR_H

@@ -5,6 +5,7 @@
 #ifndef PORT_SHUTDOWN_H
 #define PORT_SHUTDOWN_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 enum {
@@ -16,6 +17,15 @@ enum {
     SHUTDOWN_PLANNED_MS = 30 * 60 * 1000,  /* before the machine agent turns to the supervisor */
     SHUTDOWN_UNPLANNED_MS = 5 * 60 * 1000, /* once the supervisor waits, as in a rollback */
 };
+
+/* For pods that are stopped gracefully, and start again with the machine. */
+struct suspend_request {
+    int64_t within_ms;
+    bool
+        holds_providers; /* while time allows: other nodes may still use their storage or network */
+};
+
+enum suspend_progress { SUSPEND_WORKLOADS, SUSPEND_PROVIDERS, SUSPEND_DONE };
 
 /* The longest that the supervisor has to wait for the kubelet. stages_ms: of its stages, or 0
  * without graceful shutdown. */

@@ -87,7 +87,9 @@
     /* Volume backups and restores are VolumeJobs, and a claim in a Backup's status has the reason \
      * why it was skipped. The old code is kube/volume/volume_job_old_form.h and its users, which \
      * also serve workers that run 0.4.0. */ \
-    X(VOLUME_JOBS, 5, OLD_RELEASE, "")
+    X(VOLUME_JOBS, 5, OLD_RELEASE, "") \
+    /* The cluster may be shut down: a NodeMachine's spec.power may have a deadline. */ \
+    X(CLUSTER_SHUTDOWN, 5, OLD_RELEASE, "")
 /* clang-format on */
 
 enum format_gate {

@@ -125,6 +125,15 @@ void machine_agent_keys_changed(struct machine_agent *agent)
             parts[i]->keys_changed(agent->selves[i]);
 }
 
+int machine_agent_request_power(struct machine_agent *agent, bool reboot, bool force,
+                                struct err *err)
+{
+    size_t i = 0;
+    while (!parts[i]->request_power)
+        i++;
+    return parts[i]->request_power(agent->selves[i], reboot, force, err);
+}
+
 void machine_agent_wake(struct machine_agent *agent, int64_t delay_ms)
 {
     struct loop *loop = agent->options.loop;

@@ -14,6 +14,7 @@
 #include "lib/port/machine_report.h"
 #include "lib/port/net.h"
 #include "lib/port/runtime.h"
+#include "lib/port/shutdown.h"
 
 struct machine_agent;
 
@@ -36,6 +37,9 @@ struct machine_agent_options {
     /* Starts to terminate the pods, as for a shutdown; true once that is done, which wakes the
      * agent. See node_terminate_pods of node.h. */
     bool (*terminate_pods)(void *ctx, bool hurry, struct err *waiting);
+    /* node_suspend_pods of node.h; needs a client. */
+    enum suspend_progress (*suspend_pods)(void *ctx, struct suspend_request request,
+                                          struct err *waiting);
     void (*restart)(void *ctx);          /* this process, which undoes terminate_pods */
     bool (*is_shutting_down)(void *ctx); /* needs a client; or NULL */
     void (*event)(void *ctx, bool warning, const char *reason, const char *message);
@@ -67,6 +71,8 @@ struct machine_part {
     /* Called soon after start, and when the report changes. */
     void (*report)(void *self, const struct machine_report *report);
     void (*keys_changed)(void *self); /* see machine_agent_keys_changed */
+    /* See machine_agent_request_power. Only one part has it. */
+    int (*request_power)(void *self, bool reboot, bool force, struct err *err);
     void (*stop)(void *self);
 };
 
@@ -82,6 +88,9 @@ int machine_agent_connect(struct machine_agent *agent, struct client *client,
 void machine_agent_report(struct machine_agent *agent, const struct machine_report *report);
 /* Someone else may have stored or removed a key on the node's disk. */
 void machine_agent_keys_changed(struct machine_agent *agent);
+/* Begins a reboot or shutdown that the API server could not store. */
+int machine_agent_request_power(struct machine_agent *agent, bool reboot, bool force,
+                                struct err *err) MUST_CHECK;
 
 /* For parts. */
 const struct machine_agent_options *machine_agent_options(const struct machine_agent *agent);

@@ -63,9 +63,6 @@ bool node_pod_recovered(const struct node *n, const char *uid);
 bool node_ready(const struct node *n); /* pods of every kind can be started */
 /* Its pods are the last known ones, from disk: no API server has listed them yet. */
 bool node_is_offline(const struct node *n);
-/* Its pods are to start again with the machine, so the API must not learn that they have stopped.
- */
-bool node_holds_pod_status(const struct node *n);
 void node_pods_wake(struct node *n);
 /* Calls node_options.reached, the first time. */
 void node_reached(struct node *n, enum node_mark mark);

@@ -16,6 +16,7 @@
 #include "lib/port/machine_operation.h"
 #include "lib/port/net_prefix.h"
 #include "lib/port/runtime.h"
+#include "lib/port/shutdown.h"
 #include "lib/port/tls.h"
 #include "lib/net/resolve.h"
 
@@ -85,6 +86,8 @@ struct node_options {
     struct node_path_limits (*path_limits)(void *ctx); /* optional */
     void (*keys_changed)(void *ctx); /* optional: those of volumes may have, on the disk */
     void (*silent_changed)(void *ctx); /* optional: node_silent_nodes has */
+    /* Optional: a reboot or shutdown that could not be stored. It begins after the response. */
+    int (*request_power)(void *ctx, bool reboot, bool force, struct err *err);
     void *ctx;
     const struct route_probe *route_probe; /* optional: without it, neither direct routes nor peers are probed */
     bool leaving; /* the machine is being reset: its Node is not created again */
@@ -118,6 +121,9 @@ void node_shut_down(struct node *n, bool graceful, void (*done)(void *ctx));
 /* A graceful shutdown that nobody is timing yet: pods get up to SHUTDOWN_PLANNED_MS, unless a call has `hurry`. Call it
  * until it returns true, which `done` announces. Meanwhile `waiting`, which may be NULL, says what takes the time. */
 bool node_terminate_pods(struct node *n, bool hurry, void (*done)(void *ctx), struct err *waiting);
+/* The same stages, but the pods keep their status, and their containers run again after the next boot. It takes over from
+ * a shutdown that is under way. Call it until it returns SUSPEND_DONE, which takes at most the least `within_ms`. */
+enum suspend_progress node_suspend_pods(struct node *n, struct suspend_request request, struct err *waiting);
 bool node_is_shutting_down(const struct node *n);
 /* Of the stages in `pods.shutdown_grace_period_by_pod_priority`. 0: there are none. */
 int64_t node_shutdown_ms(const struct node *n);

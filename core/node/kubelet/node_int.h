@@ -19,12 +19,17 @@ struct shutdown {
     bool graceful;
     bool planned; /* begun by node_terminate_pods */
     bool brief; /* the supervisor allows only SHUTDOWN_BRIEF_GRACE_MS */
-    bool has_mounts; /* of network or CSI volumes, when it began */
+    bool suspends; /* node_suspend_pods was called */
+    bool holds_providers; /* pods of other nodes may still need them */
+    bool is_waiting; /* only for that */
+    bool supervised; /* node_shut_down was called */
+    bool has_mounts; /* of network or CSI volumes, when it began; also if other nodes may have some */
     enum { SHUTDOWN_WORKLOADS, SHUTDOWN_PROVIDERS, SHUTDOWN_OVER } phase;
     unsigned stage;                       /* counts from 1, through all phases */
     int64_t priority, grace_ms, began_ms; /* of the current stage */
     int64_t running_ms; /* when one of its pods was last seen running */
-    int64_t deadline_ms; /* until which the default stages are extended */
+    int64_t deadline_ms; /* until which the default stages are extended; if it suspends, the workloads' end */
+    int64_t end_ms;      /* if it suspends: when it is over, whatever still runs */
     int64_t unmount_left_ms;
     struct loop_timer timer;
 };

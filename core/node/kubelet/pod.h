@@ -62,6 +62,7 @@ struct pod {
     char *reason, *message;
     bool disrupted;          /* terminated for the node's sake, not for a fault of its own */
     unsigned shutdown_stage; /* the stage of a shutdown that terminates it; 0: none yet */
+    bool suspended;          /* by that stage: it starts again with the machine */
     bool discard; /* once it has terminated, its files go without waiting for its deletion */
 
     struct container **containers; /* init containers first, ephemeral ones last */

@@ -16,6 +16,9 @@
  *
  * Without graceful shutdown, pods are to start again with the machine. Then there is one stage, of
  * the pods that have such volumes, and no status is reported. The supervisor ends the others.
+ *
+ * Suspending is both: pods are terminated in the stages, but their status is not reported, and the
+ * runtime stores that their containers are to run again. All stages fit before a fixed end.
  */
 #include "node/kubelet/shutdown.h"
 
@@ -33,6 +36,8 @@
 
 enum { LOOK_MS = 100, KILL_MS = 10 * 1000 /* a pod that takes longer to die is stuck */ };
 enum { API_MS = 10 * 1000 }; /* of waiting for the node's taint, or for the status of pods */
+
+enum { MAX_RESERVE_MS = 20 * 1000 }; /* that a phase or stage leaves for what follows it */
 
 enum { REGULAR_MS = 30 * 1000, CRITICAL_MS = 10 * 1000, CRITICAL_PRIORITY = 2000000000 };
 _Static_assert(SHUTDOWN_UNPLANNED_MS + 2 * (REGULAR_MS + CRITICAL_MS + 2 * SHUTDOWN_REPORT_MS) ==
@@ -119,6 +124,20 @@ static bool is_due(const struct pod *p, struct stage next)
     return !next.exists || priority_of(spec) < next.priority;
 }
 
+static int64_t without_reserve(int64_t time_ms)
+{
+    return time_ms - (time_ms / 4 < MAX_RESERVE_MS ? time_ms / 4 : MAX_RESERVE_MS);
+}
+
+/* If it suspends: how long the current phase may still last. */
+static int64_t phase_left_ms(const struct node *n)
+{
+    const struct shutdown *s = state_of(n);
+    const bool is_last = s->phase != SHUTDOWN_WORKLOADS || !s->has_mounts;
+    const int64_t left_ms = (is_last ? s->end_ms : s->deadline_ms) - loop_now_ms(n->loop);
+    return left_ms > 0 ? left_ms : 0;
+}
+
 /* What a stage gets from now on. */
 static int64_t time_for(const struct node *n, struct stage stage)
 {
@@ -126,6 +145,10 @@ static int64_t time_for(const struct node *n, struct stage stage)
     const int64_t left_ms = s->deadline_ms - loop_now_ms(n->loop);
     if (s->brief)
         return SHUTDOWN_BRIEF_GRACE_MS;
+    if (s->suspends) {
+        const int64_t share_ms = without_reserve(phase_left_ms(n));
+        return first_stage(n) && stage.grace_ms < share_ms ? stage.grace_ms : share_ms;
+    }
     return first_stage(n) || left_ms < stage.grace_ms ? stage.grace_ms : left_ms;
 }
 
@@ -138,7 +161,8 @@ static void terminate(struct pod *p, int64_t grace_ms)
 /* Only configured stages that the supervisor starts, as for the power button, do; like upstream. */
 static bool leaves_failed_pods(const struct node *n)
 {
-    return node_is_shutting_down(n) && !state_of(n)->planned && first_stage(n);
+    const struct shutdown *s = state_of(n);
+    return node_is_shutting_down(n) && !s->planned && !s->suspends && first_stage(n);
 }
 
 bool shutdown_defers_pod(const struct pod *p)
@@ -162,6 +186,7 @@ static void begin_stage(struct node *n, struct stage stage)
         if (p->shutdown_stage || shutdown_defers_pod(p) || !is_due(p, next))
             continue;
         p->shutdown_stage = s->stage;
+        p->suspended = s->suspends && p->state < POD_STOPPING;
         terminate(p, s->grace_ms);
     }
 }
@@ -241,6 +266,8 @@ static bool stage_is_over(struct node *n)
 {
     struct shutdown *s = state_of(n);
     const int64_t now_ms = loop_now_ms(n->loop);
+    if (s->suspends && (!s->stage || !phase_left_ms(n)))
+        return true;
     if (!s->stage)
         return now_ms >= s->deadline_ms || now_ms >= s->began_ms + API_MS || is_tainted(n);
     if (!pods_have_terminated(n))
@@ -268,12 +295,24 @@ static void next_stage(struct node *n)
         s->phase = SHUTDOWN_OVER;
 }
 
+/* The last stage of the workloads is over. */
+static bool waits_for_other_nodes(const struct node *n)
+{
+    const struct shutdown *s = state_of(n);
+    return s->holds_providers && s->phase == SHUTDOWN_WORKLOADS &&
+           !stage_above(n, s->priority).exists && phase_left_ms(n);
+}
+
 static void advance(void *ctx)
 {
     struct node *n = ctx;
     struct shutdown *s = state_of(n);
-    while (s->phase != SHUTDOWN_OVER && stage_is_over(n))
+    while (s->phase != SHUTDOWN_OVER && stage_is_over(n)) {
+        s->is_waiting = waits_for_other_nodes(n);
+        if (s->is_waiting)
+            break;
         next_stage(n);
+    }
     if (s->phase == SHUTDOWN_OVER)
         s->done(n->o.ctx);
     else
@@ -295,9 +334,9 @@ bool node_is_shutting_down(const struct node *n)
     return state_of(n)->done != NULL;
 }
 
-bool node_holds_pod_status(const struct node *n)
+bool shutdown_holds_status(const struct pod *p)
 {
-    return node_is_shutting_down(n) && !state_of(n)->graceful;
+    return p->suspended || (node_is_shutting_down(p->node) && !state_of(p->node)->graceful);
 }
 
 bool shutdown_deletes_pod(const struct step *s)
@@ -340,9 +379,24 @@ void node_shut_down(struct node *n, bool graceful, void (*done)(void *ctx))
         begin(n, graceful, done);
     s->done = done;
     s->brief |= !graceful;
+    s->holds_providers = false;
+    s->supervised = true;
     shorten(n, SHUTDOWN_UNPLANNED_MS);
     if (!s->stage)
         next_stage(n);
+}
+
+static void describe(const struct node *n, struct err *waiting)
+{
+    const struct progress progress = progress_of(n);
+    const struct pod *p = progress.slowest;
+    if (p)
+        err_set(waiting, E_AGAIN, "terminating pods: %u left; %s/%s gets up to %lld s",
+                progress.running, p->namespace, p->name, (long long)(pod_grace_ms(p) + 500) / 1000);
+    else if (state_of(n)->is_waiting)
+        err_set(waiting, E_AGAIN, "waiting for the pods of other nodes");
+    else
+        err_set(waiting, E_AGAIN, "terminating pods");
 }
 
 bool node_terminate_pods(struct node *n, bool hurry, void (*done)(void *ctx), struct err *waiting)
@@ -352,14 +406,35 @@ bool node_terminate_pods(struct node *n, bool hurry, void (*done)(void *ctx), st
         begin(n, true, done);
         s->planned = true;
     }
-    if (hurry)
+    if (hurry && !s->suspends)
         shorten(n, 0);
-    const struct progress progress = progress_of(n);
-    const struct pod *p = progress.slowest;
-    if (p)
-        err_set(waiting, E_AGAIN, "terminating pods: %u left; %s/%s gets up to %lld s",
-                progress.running, p->namespace, p->name, (long long)(pod_grace_ms(p) + 500) / 1000);
-    else
-        err_set(waiting, E_AGAIN, "terminating pods");
-    return s->planned && s->phase == SHUTDOWN_OVER;
+    describe(n, waiting);
+    return s->planned && !s->suspends && s->phase == SHUTDOWN_OVER;
+}
+
+static void ignore(void *ctx)
+{
+    (void)ctx;
+}
+
+enum suspend_progress node_suspend_pods(struct node *n, struct suspend_request request,
+                                        struct err *waiting)
+{
+    struct shutdown *s = state_of(n);
+    const int64_t now_ms = loop_now_ms(n->loop), end_ms = now_ms + request.within_ms;
+    if (!s->done)
+        begin(n, true, ignore);
+    s->holds_providers = request.holds_providers && !s->supervised;
+    s->has_mounts |= s->holds_providers;
+    if (!s->suspends)
+        s->deadline_ms = s->end_ms = INT64_MAX;
+    s->suspends = true;
+    if (end_ms < s->end_ms) {
+        s->end_ms = end_ms;
+        shorten(n, without_reserve(request.within_ms));
+    }
+    describe(n, waiting);
+    if (s->phase == SHUTDOWN_OVER)
+        return SUSPEND_DONE;
+    return s->phase == SHUTDOWN_PROVIDERS || s->is_waiting ? SUSPEND_PROVIDERS : SUSPEND_WORKLOADS;
 }

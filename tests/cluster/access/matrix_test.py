@@ -56,7 +56,7 @@ SOURCES = {API: ["controlplane/api/**/*.c", "controlplane/frontend/*.c"],
 NO_ROUTES = r"/(apis?|apps|autoscaling|batch|core|policy)/"  # resources, and keys of the store
 MORE_PATHS = {  # that no literal spells
     API: ["/", "/api", "/apis", "/healthz/ping"],
-    KUBELET: ["/layers/pass/registry.example/app", "/logs/all.log", "/repair/listimages"],
+    KUBELET: ["/layers/pass/registry.example/app", "/logs/all.log", "/repair/listimages", "/repair/shutdown"],
     RESCUE: ["/", "/logs/all.log"],
 }
 WATCH = f"watch=true&timeoutSeconds={DEADLINE}&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true"

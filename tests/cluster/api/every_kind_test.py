@@ -24,7 +24,7 @@ ELSEWHERE = {"v1/bindings", "v1/componentstatuses", "authentication.k8s.io/v1/se
              "authorization.k8s.io/v1/selfsubjectrulesreviews", "authorization.k8s.io/v1/subjectaccessreviews",
              "metrics.k8s.io/v1beta1/nodes", "metrics.k8s.io/v1beta1/pods", "machine.keelson.dev/v1alpha1/costs",
              "machine.keelson.dev/v1alpha1/clientcertificates", "machine.keelson.dev/v1alpha1/namespaceusages",
-             "machine.keelson.dev/v1alpha1/nodeusages"}
+             "machine.keelson.dev/v1alpha1/nodeusages", "machine.keelson.dev/v1alpha1/clustershutdowns"}
 
 
 def request_pem():

@@ -73,6 +73,25 @@ def a_node_is_shut_down(shop: Shop, page: Page) -> None:
     shop.api().delete("nodes", "spare")
 
 
+def the_cluster_is_shut_down(shop: Shop, page: Page) -> None:
+    boot = str(uuid.uuid4())
+    shop.create("v1", "Node", "box", status={"nodeInfo": {"bootID": boot}, "conditions": [{"type": "Ready", "status": "True"}]})
+    shop.create(MACHINE, "NodeMachine", "box")
+    shop.patch("nodemachine/box", "--subresource=status", "--as=system:node:box", "--as-group=system:nodes",
+               status={"appliance": True, "bootID": boot, "version": "0.5.0"})
+    page.go("nodes")
+    page.click("Shut down the cluster")
+    page.shows("node1: it is a Linux host", at="dialog")
+    same(shop.get("nodemachine/box").get("spec", {}).get("power"), None)
+    page.click("Shut down")
+    page.shows("The cluster is shutting down", at="dialog")
+    same(shop.get("nodemachine/box")["spec"]["power"]["deadlineSeconds"], 300)
+    same(shop.get("nodemachine/node1").get("spec", {}).get("power"), None)
+    page.confirm("Close")
+    shop.api().delete("nodemachines", "box")
+    shop.api().delete("nodes", "box")
+
+
 def a_reboot_and_an_upgrade_show_their_progress(shop: Shop, page: Page) -> None:
     """Linux hosts do neither, so the test plays an appliance."""
     page.go("object/-/Node/-/node1")
@@ -138,5 +157,5 @@ def the_page_reconnects_after_a_leader_change_and_reports_lost_quorum(shop: Shop
     create_pending("after-recovery")
 
 
-STEPS = [a_machine_joins_with_the_file_from_add_a_node, a_drain_waits_for_a_disruption_budget, a_node_is_shut_down,
+STEPS = [a_machine_joins_with_the_file_from_add_a_node, a_drain_waits_for_a_disruption_budget, a_node_is_shut_down, the_cluster_is_shut_down,
          a_reboot_and_an_upgrade_show_their_progress, the_page_reconnects_after_a_leader_change_and_reports_lost_quorum]

@@ -22,8 +22,10 @@ struct machine {
     bool killed;    /* a fault may have killed one of its processes */
     bool disk_full;
     bool shutting_down;
-    int power_cuts; /* in effect now */
-    int service;    /* the process ID of `keelson run` */
+    bool may_go_down;  /* the owner has requested a reboot or shutdown during this boot */
+    bool switched_off; /* by its own shutdown; that counts as one of power_cuts */
+    int power_cuts;    /* in effect now */
+    int service;       /* the process ID of `keelson run` */
     int log_lines;
     struct buf log; /* all its lines so far */
 };

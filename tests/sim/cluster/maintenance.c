@@ -76,9 +76,10 @@ static bool is_open(const struct json *machine, const char *part, const char *ph
 
 static const char *steps_of_machine(const struct json *machine)
 {
-    return sim_text(" %s%s",
-                    is_open(machine, "configuration", "Applying Trial") ? "configuration " : "",
-                    is_open(machine, "power", "Pending InProgress Leaving") ? "reset " : "");
+    const bool resets = is_in(machine, "spec.power.action", "Reset"); /* the others only warn */
+    return sim_text(
+        " %s%s", is_open(machine, "configuration", "Applying Trial") ? "configuration " : "",
+        resets && is_open(machine, "power", "Pending InProgress Leaving") ? "reset " : "");
 }
 
 static const char *steps_of_upgrade(const struct json *upgrade)

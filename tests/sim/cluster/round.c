@@ -11,6 +11,7 @@
 #include "tests/sim/cluster/maintenance.h"
 #include "tests/sim/cluster/nodes.h"
 #include "tests/sim/cluster/pods.h"
+#include "tests/sim/cluster/power.h"
 #include "tests/sim/cluster/upgrade.h"
 #include "tests/sim/cluster/volume_operations.h"
 #include "tests/sim/cluster/volumes.h"
@@ -57,6 +58,9 @@ static const struct action operation_rows[] = {
     {"undelete", volume_undelete},
     {"encrypt", encryption_use_volume},
     {"reinstall", nodes_reinstall},
+    {"reboot", power_reboot},
+    {"shutdown", power_shut_down_each},
+    {"shutdown-all", power_shut_down_cluster},
 };
 
 static const struct action fault_rows[] = {

@@ -22,7 +22,7 @@ static struct disk_state {
     struct json *attempt; /* as in core/machine/boot_slots/slots.h; or NULL */
     const char *node;     /* its name at the activation */
     int64_t trial_end_ns;
-    bool timed_out, reboots, erases;
+    bool timed_out, reboots, erases, stays_off;
     const char *flawed_version;
     enum release_flaw flaw;
     const char *good_arguments;    /* or NULL */
@@ -115,7 +115,7 @@ void slots_boot(struct machine *m)
     if (d->new_arguments == SPENT)
         note(d, "phase", "RolledBack");
     d->new_arguments = d->new_arguments == ARMED ? SPENT : EMPTY;
-    d->timed_out = d->reboots = false;
+    d->timed_out = d->reboots = d->stays_off = m->may_go_down = false;
     sim_trace("node%d boots %s", m->id + 1, slots_version(m));
     world_write(m->id, BOOTED_RELEASE_FILE, str_of(slots_version(m)));
 }
@@ -213,6 +213,13 @@ static int perform(struct machine *m, struct appliance_call *call, struct err *e
     case OPERATION_RESET:
         d->reboots = d->erases = true;
         return 0;
+    case OPERATION_REBOOT:
+    case OPERATION_SHUTDOWN:
+        if (!m->may_go_down)
+            sim_fail("%s goes down, which the owner has not requested in this boot", m->name);
+        d->reboots = true;
+        d->stays_off = call->operation == OPERATION_SHUTDOWN;
+        return 0;
     case OPERATION_ARGUMENTS_TRY:
         if (!json_path_bool(call->arguments, "dryRun", false)) {
             d->attempt = json_clone(&sim.arena, call->arguments);
@@ -264,8 +271,9 @@ static bool serve_configuration(struct machine *m, struct appliance_call *call)
 bool slots_serve(struct machine *m, struct appliance_call *call)
 {
     struct err err = {0};
-    if (call->operation != OPERATION_RESET && (call->operation < OPERATION_RELEASE_STATUS ||
-                                               call->operation > OPERATION_ARGUMENTS_REVERT))
+    const enum machine_operation o = call->operation;
+    if ((o < OPERATION_RESET || o > OPERATION_SHUTDOWN) &&
+        (o < OPERATION_RELEASE_STATUS || o > OPERATION_ARGUMENTS_REVERT))
         return serve_configuration(m, call);
     call->result.rc = perform(m, call, &err);
     call->result.message = sim_text("%s", err.text);
@@ -289,8 +297,22 @@ static void reboot(struct machine *m)
     machine_power_off(m);
     if (d->erases)
         machine_wipe(m);
+    if (d->stays_off) {
+        sim_trace("node%d has powered off", m->id + 1);
+        m->switched_off = true;
+        d->reboots = false;
+        return;
+    }
     task_sleep(SECOND +
                (int64_t)sim_below((sim_chance(12) ? SLOW_FIRMWARE_S : MAX_FIRMWARE_S) * SECOND));
+    machine_power_on(m);
+}
+
+void slots_switch_on(struct machine *m)
+{
+    if (!m->switched_off)
+        return;
+    m->switched_off = false;
     machine_power_on(m);
 }
 

@@ -5,6 +5,7 @@
  * Kernel arguments likewise boot once, but their trial has only the supervisor's deadline.
  *
  * Invariant: while a control plane node is between two releases, no other node is.
+ * Invariant: a machine reboots or powers off on request only in the boot that the owner meant.
  */
 #ifndef TESTS_SIM_CLUSTER_SLOTS_H
 #define TESTS_SIM_CLUSTER_SLOTS_H
@@ -32,7 +33,8 @@ const char *slots_version(const struct machine *m); /* of the booted slot */
 bool slots_are_switching(const struct machine *m); /* from activation to confirmation or rollback */
 const char *slots_arguments(const struct machine *m); /* of its kernel */
 const char *slots_release(int minor_step,
-                          int patch); /* relative to the one that machines start on */
+                          int patch);    /* relative to the one that machines start on */
+void slots_switch_on(struct machine *m); /* if it has shut down */
 
 /* For machines.c. */
 void slots_init(void);

@@ -17,14 +17,14 @@
 enum { SETTLE_S = 60, MAX_START_DELAY_S = 10 };
 
 static const struct scenario *const tables[] = {
-    trial_scenarios,         trial_pod_scenarios,    firewall_scenarios,
-    maintenance_scenarios,   drain_scenarios,        eviction_scenarios,
-    pressure_scenarios,      shutdown_scenarios,     lease_scenarios,
-    name_scenarios,          virtual_ip_scenarios,   clock_scenarios,
-    joining_scenarios,       token_scenarios,        upgrade_scenarios,
-    upgrade_drain_scenarios, restore_scenarios,      deleted_volume_scenarios,
-    notify_scenarios,        secret_scenarios,       kernel_argument_scenarios,
-    encryption_scenarios,    node_failure_scenarios,
+    trial_scenarios,         trial_pod_scenarios,  firewall_scenarios,
+    maintenance_scenarios,   drain_scenarios,      eviction_scenarios,
+    pressure_scenarios,      shutdown_scenarios,   lease_scenarios,
+    name_scenarios,          virtual_ip_scenarios, clock_scenarios,
+    joining_scenarios,       token_scenarios,      upgrade_scenarios,
+    upgrade_drain_scenarios, restore_scenarios,    deleted_volume_scenarios,
+    notify_scenarios,        secret_scenarios,     kernel_argument_scenarios,
+    encryption_scenarios,    power_scenarios,      node_failure_scenarios,
 };
 
 #define EACH_SCENARIO(s)                                   \

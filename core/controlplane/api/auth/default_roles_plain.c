@@ -126,7 +126,8 @@ const struct default_role default_roles_plain[] = {
     {NULL, "keelson:view-scalers", READ "|machine.keelson.dev|scheduledscalers scheduledscalers/status\n", "view", NULL},
     {NULL, "keelson:machine-viewer", VIEW_MACHINES, NULL, NULL},
     {NULL, "keelson:machine-operator",
-     VIEW_MACHINES "create|machine.keelson.dev|nodemachines/reboot nodemachines/shutdown\n", NULL, NULL},
+     VIEW_MACHINES "create|machine.keelson.dev|nodemachines/reboot nodemachines/shutdown\n"
+                   "create get|machine.keelson.dev|clustershutdowns\n", NULL, NULL},
     {NULL, "keelson:file-reader", READ_FILES, NULL, NULL},
     {NULL, "keelson:machine-repairer",
      READ_FILES "create|machine.keelson.dev|nodemachines/followlog nodemachines/importvolume nodemachines/pcap "

@@ -330,6 +330,8 @@ static bool allow_other(struct api *api, const struct auth_ask *ask, const char 
         return verb_in(ask, "get list watch");
     if (cstr_eq(group, "machine.keelson.dev") && cstr_eq(resource, "certificaterevocations"))
         return verb_in(ask, "get list watch");
+    if (cstr_eq(group, "machine.keelson.dev") && cstr_eq(resource, "clustershutdowns"))
+        return verb_in(ask, "get");
     if (cstr_eq(group, "machine.keelson.dev") && cstr_eq(resource, "nodemachines"))
         return allow_machine(ask, node, reason);
     if (cstr_eq(group, "machine.keelson.dev") && cstr_eq(resource, "volumejobs"))

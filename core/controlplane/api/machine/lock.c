@@ -155,6 +155,12 @@ const char *machine_lock_take(struct write *w, enum maintenance_cause cause)
     return maintenance_check(&m, (struct maintenance_request){name_of(w->object), cause, false});
 }
 
+void machine_lock_refresh(struct write *w)
+{
+    const struct maintenance m = load(w, NULL);
+    replace_lease(w, &m);
+}
+
 static int enforce(struct write *w, const struct maintenance *m, struct maintenance_request request)
 {
     const char *why = maintenance_check(m, request), *user = w->r->user.name;

@@ -18,6 +18,9 @@
  * what speaks against the request, or NULL. Out of memory fails the write's arena. */
 const char *machine_lock_take(struct write *w, enum maintenance_cause cause);
 
+/* Adds the Lease of the stored holders to a write that has no object. */
+void machine_lock_refresh(struct write *w);
+
 /* For struct kind. The controllers' requests are refused with 409 if they cannot have the lock. An
  * administrator who writes the same fields overrides it, with a warning. */
 int machine_lock_commit_machine(struct write *w);

@@ -14,6 +14,7 @@ static const struct {
 } special[] = {
     {"backups", "content", backup_content},
     {"backups", "restore", backup_restore},
+    {"clustershutdowns", "", cluster_shutdown_handle},
     {"costs", "", serve_costs},
     {"members", "recover", quorum_recover},
     {"namespaceusages", "", serve_usage},

@@ -11,6 +11,7 @@
  *   node_configuration*.c the kind NodeConfiguration, and nodemachines/layers
  *   quorum.c           its subresource `recover`: a survivor goes on without a majority
  *   node_machine.c     the kind NodeMachine; power.c: its subresources `reboot`, `shutdown` and `reset`
+ *   cluster_shutdown.c ClusterShutdown, which is a `shutdown` of each appliance
  *   repair.c           the subresources of NodeMachine that are passed to the node
  *   scheduled_scaler.c the kind ScheduledScaler; what it wants is done by core/ctl/scaling/scheduled_scaler.c
  *   volume_restore.c   the kind VolumeRestore
@@ -28,6 +29,7 @@
 bool machine_handle(struct api_request *r);
 
 void backup_content(struct api_request *r);
+void cluster_shutdown_handle(struct api_request *r);
 void repair_handle(struct api_request *r);
 
 /* For specs that name an outside server: its CA certificates, and the writer's rights. */

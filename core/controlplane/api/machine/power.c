@@ -10,6 +10,7 @@
 #include "controlplane/api/reply.h"
 #include "controlplane/api/server.h"
 #include "controlplane/api/status.h"
+#include "controlplane/api/verbs/connect.h"
 #include "kube/machine_api/machine_power.h"
 #include "kube/volume/data_disks.h"
 #include "kube/volume/storage.h"
@@ -18,6 +19,7 @@
 #include "lib/codec/condition.h"
 #include "lib/codec/status_cause.h"
 #include "lib/port/crypto.h"
+#include "lib/port/repair.h"
 
 enum { MESSAGE_MAX_BYTES = 900 };
 
@@ -92,7 +94,10 @@ static int check_other_activity(const struct power *p)
     const bool replaces =
         cstr_eq(action, p->action) || (cstr_eq(action, "Reboot") && cstr_eq(p->action, "Shutdown"));
     const bool forces_earlier = p->force && replaces && !json_path_bool(earlier, "force", false);
-    if (machine_power_is_active(machine, p->w->now_us / 1000) && !forces_earlier)
+    const bool has_booted =
+        !str_eq(json_path_str(earlier, "bootID"), json_path_str(machine, "status.bootID"));
+    const bool yields = machine_power_deadline_s(earlier) ? has_booted : forces_earlier;
+    if (machine_power_is_active(machine, p->w->now_us / 1000) && !yields)
         return refuse(p, "the %s that %.256s requested at %s has not finished", action,
                       json_path_cstr(earlier, "user"), json_path_cstr(earlier, "time"));
     if (!cstr_eq(release, "Rebooting") && !cstr_eq(release, "Trial"))
@@ -168,10 +173,28 @@ static int take_lock(struct power *p)
     return 0;
 }
 
-static bool is_reachable(const struct json *node)
+bool power_is_reachable(const struct json *node)
 {
     const struct json *ready = condition_find(node, "Ready");
     return ready && !str_is(json_path_str(ready, "status"), "Unknown");
+}
+
+struct json *power_set_request(struct write *w, struct json *machine, const struct json *node,
+                               const char *action, const char *id)
+{
+    struct arena *a = w->a;
+    struct json *request = json_new(a, JSON_OBJECT);
+    json_set_cstr(a, request, "action", action);
+    json_set_str(a, request, "bootID", json_path_str(node, "status.nodeInfo.bootID"));
+    json_set_str(a, request, "nodeUID", json_path_str(node, "metadata.uid"));
+    json_set_cstr(a, request, "request", id);
+    json_set_cstr(a, request, "time", w->now);
+    json_set_cstr(a, request, "user", w->r->user.name);
+    json_set_path(a, machine, "spec.power", request);
+    json_remove(json_get(machine, "status"), "power");
+    json_set_path(a, machine, "metadata.generation",
+                  json_new_i64(a, json_path_i64(machine, "metadata.generation", 0) + 1));
+    return request;
 }
 
 static void set_request(const struct power *p)
@@ -180,71 +203,73 @@ static void set_request(const struct power *p)
     struct arena *a = w->a;
     const struct json *member =
         object_load(w->api, a, MACHINE_GROUP, "members", STR(""), w->name, NULL);
-    struct json *request = json_new(a, JSON_OBJECT);
-    json_set_cstr(a, request, "action", p->action);
-    json_set_str(a, request, "bootID", json_path_str(w->old, "status.bootID"));
+    w->object = json_clone(a, w->old);
+    struct json *request = power_set_request(w, w->object, p->node, p->action, p->id);
     if (p->force)
         json_set_bool(a, request, "force", true);
     if (p->keep_configuration)
         json_set_bool(a, request, "keepConfiguration", true);
     if (p->reset && member)
         json_set_cstr(a, request, "memberID", json_path_cstr(member, "spec.id"));
-    json_set_str(a, request, "nodeUID", json_path_str(p->node, "metadata.uid"));
-    json_set_cstr(a, request, "request", p->id);
-    json_set_cstr(a, request, "time", w->now);
-    json_set_cstr(a, request, "user", w->r->user.name);
-    w->object = json_clone(a, w->old);
-    json_set_path(a, w->object, "spec.power", request);
-    json_remove(json_get(w->object, "status"), "power");
-    json_set_path(a, w->object, "metadata.generation",
-                  json_new_i64(a, json_path_i64(w->old, "metadata.generation", 0) + 1));
 }
 
 /* One line, whatever the user's name contains. */
-static const char *describe(const struct power *p)
+static const char *describe_request(struct write *w, const char *action, struct str node,
+                                    const char *suffix)
 {
     struct buf user CLEANUP_BUF;
     buf_init(&user, LIMIT_BODY_BYTES);
-    json_write_string(&user, str_of(p->w->r->user.name));
-    const char *text =
-        arena_printf(p->w->a, "%s of node " STR_FMT " requested by user %.512s%s", p->action,
-                     STR_ARG(p->w->name), buf_cstr(&user), p->force ? ", with force" : "");
+    json_write_string(&user, str_of(w->r->user.name));
+    const char *text = arena_printf(w->a, "%s of node " STR_FMT " requested by user %.512s%s",
+                                    action, STR_ARG(node), buf_cstr(&user), suffix);
     return text ? text : "";
 }
 
-/* As the kubelet's events on its Node, where `kubectl describe node` finds them. */
-static struct json *new_event(const struct power *p)
+static const char *describe(const struct power *p)
 {
-    struct write *w = p->w;
+    return describe_request(p->w, p->action, p->w->name, p->force ? ", with force" : "");
+}
+
+/* As the kubelet's events on its Node, where `kubectl describe node` finds them. */
+static struct json *new_event(struct write *w, struct str node, const struct json *request)
+{
     struct arena *a = w->a;
     struct json *event = json_new(a, JSON_OBJECT), *meta = json_object_at(a, event, "metadata");
-    const char *name = arena_printf(a, STR_FMT ".%.8s", STR_ARG(w->name), p->id);
-    const char *reason = arena_printf(a, "%sRequested", p->action);
+    const char *action = json_path_cstr(request, "action"), *suffix = "";
+    const char *name =
+        arena_printf(a, STR_FMT ".%.8s", STR_ARG(node), json_path_cstr(request, "request"));
+    const char *reason = arena_printf(a, "%sRequested", action);
+    char uid[37];
+    crypto_uuid(uid);
+    if (machine_power_deadline_s(request))
+        suffix = ", with the whole cluster";
+    else if (json_path_bool(request, "force", false))
+        suffix = ", with force";
     json_set_cstr(a, meta, "name", name ? name : "");
     json_set_cstr(a, meta, "namespace", "default");
-    json_set_cstr(a, meta, "uid", p->id);
+    json_set_cstr(a, meta, "uid", uid);
     json_set_cstr(a, meta, "creationTimestamp", w->now);
     struct json *about = json_object_at(a, event, "involvedObject");
     json_set_cstr(a, about, "kind", "Node");
-    json_set_str(a, about, "name", w->name);
-    json_set_str(a, about, "uid", w->name);
+    json_set_str(a, about, "name", node);
+    json_set_str(a, about, "uid", node);
     json_set_cstr(a, event, "reason", reason ? reason : "");
-    json_set_cstr(a, event, "message", describe(p));
+    json_set_cstr(a, event, "message", describe_request(w, action, node, suffix));
     json_set_path(a, event, "source.component", json_new_cstr(a, "kube-apiserver"));
     json_set_cstr(a, event, "firstTimestamp", w->now);
     json_set_cstr(a, event, "lastTimestamp", w->now);
     json_set_i64(a, event, "count", 1);
-    json_set_cstr(a, event, "type", p->reset ? "Warning" : "Normal");
+    json_set_cstr(a, event, "type", cstr_eq(action, "Reset") ? "Warning" : "Normal");
     json_set_cstr(a, event, "reportingComponent", "kube-apiserver");
     json_set_cstr(a, event, "reportingInstance", w->api->node_name);
     return event;
 }
 
-static int put_event(const struct power *p)
+int power_put_event(struct write *w, const struct json *machine)
 {
-    struct write *w = p->w;
     const struct schema_resource *events = schema_resource_find(STR(""), STR("v1"), STR("events"));
-    struct json *event = new_event(p);
+    struct json *event =
+        new_event(w, json_path_str(machine, "metadata.name"), json_path(machine, "spec.power"));
     struct buf text CLEANUP_BUF;
     buf_init(&text, LIMIT_OBJECT_BYTES);
     struct str key =
@@ -272,6 +297,49 @@ static void respond(const struct power *p)
         reply_tree(r, 201, status);
 }
 
+/* After a restart, this replica may lack even its own Node until there is a leader. */
+static void pass_to_node(const struct power *p)
+{
+    struct api_request *r = p->w->r;
+    const struct str uid = json_path_str(p->w->view, "nodeUID");
+    struct api_proxy_target to = {
+        .host = r->api->node_addr, .port = KUBELET_DEFAULT_PORT, .server_name = r->api->node_name};
+    if (p->node && uid.n && !str_eq(uid, json_path_str(p->node, "metadata.uid"))) {
+        refuse(p, "nodeUID is not the metadata.uid of this Node");
+        return;
+    }
+    if (p->node ? connect_find_kubelet(r, p->node, &to) < 0
+                : !str_is(p->w->name, r->api->node_name)) {
+        refuse(p,
+               "the datastore has no quorum, and %s has no address for such a node: check the "
+               "name, or press the machine's power button",
+               r->api->node_name);
+        return;
+    }
+    if (r->dry_run) {
+        request_warn(r, "the datastore has no quorum: the request goes directly to the node");
+        respond(p);
+        return;
+    }
+    log_info("%s, without quorum", describe(p));
+    if (p->force)
+        audit_annotate(r, MACHINE_GROUP "/force", "true");
+    to.target =
+        arena_printf(&r->arena, REPAIR_KUBELET_PATH "%s%s", p->verb, p->force ? "?force=true" : "");
+    connect_hand_over(r, &to);
+}
+
+bool power_takes_without_quorum(struct api_request *r, int rc)
+{
+    if (!r->resource || !cstr_eq(schema_resource_group(r->resource), MACHINE_GROUP) ||
+        store_removed(r->api->store) || (rc != -E_UNAVAILABLE && store_leader(r->api->store)))
+        return false;
+    const char *name = schema_resource_name(r->resource);
+    r->without_quorum = cstr_eq(name, "nodemachines/reboot") ||
+                        cstr_eq(name, "nodemachines/shutdown") || cstr_eq(name, "clustershutdowns");
+    return r->without_quorum;
+}
+
 static void stored(struct api_request *r, const struct store_result *result)
 {
     const struct power *p = r->state;
@@ -283,6 +351,8 @@ static void stored(struct api_request *r, const struct store_result *result)
         if (p->force)
             audit_annotate(r, MACHINE_GROUP "/force", "true");
         respond(p);
+    } else if (result->rc == -E_UNAVAILABLE && power_takes_without_quorum(r, result->rc)) {
+        pass_to_node(p);
     } else if (result->rc != -E_CONFLICT) {
         fail_store(r, result->rc);
     } else if (++r->attempts < WRITE_RETRIES) {
@@ -295,7 +365,7 @@ static void stored(struct api_request *r, const struct store_result *result)
 static void submit(struct power *p)
 {
     struct write *w = p->w;
-    int rc = put_event(p);
+    int rc = power_put_event(w, w->object);
     if (rc == 0)
         rc = object_encode(w->a, w->resource, w->object, &w->stored);
     write_compare(w, w->key, w->current->mod_revision);
@@ -329,6 +399,11 @@ static void admitted(struct write *w)
                         .force = json_path_bool(w->view, "force", false),
                         .keep_configuration = json_path_bool(w->view, "keepConfiguration", false),
                         .node = object_load(w->api, w->a, "", "nodes", STR(""), w->name, NULL)};
+    if (w->r->without_quorum) {
+        if (check_options(p) == 0)
+            pass_to_node(p);
+        return;
+    }
     if (write_load(w) != 0 || check_machine(p) != 0 || check_options(p) != 0 ||
         check_other_activity(p) != 0)
         return;
@@ -336,18 +411,19 @@ static void admitted(struct write *w)
     set_request(p);
     if (take_lock(p) != 0)
         return;
-    if (!is_reachable(p->node))
+    if (!power_is_reachable(p->node))
         request_warn(w->r,
-                     "the node is unreachable: the request expires in %d minutes, or when the "
+                     "the node is unreachable: the request expires in %d seconds, or when the "
                      "node boots",
-                     POWER_REQUEST_TTL_MS / 60000);
+                     (int)(machine_power_ttl_ms(json_path(w->object, "spec.power")) / 1000));
     submit(p);
 }
 
 /* An option that is misspelled or misplaced is an error: ignoring it could erase too much. */
-static int read_request(struct write *w)
+int power_read_body(struct write *w)
 {
-    static const char *const fields[] = {"force", "keepConfiguration", "nodeUID"};
+    static const char *const fields[] = {"deadlineSeconds", "force", "keepConfiguration",
+                                         "nodeUID"};
     struct api_request *r = w->r;
     for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++)
         if (url_param(&r->url, fields[i]).p)
@@ -359,8 +435,14 @@ static int read_request(struct write *w)
     int rc = body_read(r, w->a, r->resource, &w->view);
     if (rc == 0 && r->warning_count > r->path_warnings)
         rc = fail_bad_request(r, "strict decoding error: %s", r->warnings[--r->warning_count]);
+    return rc;
+}
+
+static int read_request(struct write *w)
+{
+    const int rc = power_read_body(w);
     struct str name = json_path_str(w->view, "metadata.name");
-    return rc != 0 || !name.n ? rc : body_check_names(r, w->view, "PowerRequest");
+    return rc != 0 || !name.n ? rc : body_check_names(w->r, w->view, "PowerRequest");
 }
 
 void power_handle(struct api_request *r)

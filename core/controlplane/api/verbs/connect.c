@@ -21,8 +21,6 @@
 #include "lib/port/net.h"
 #include "lib/net/pod_options.h"
 
-enum { KUBELET_PORT = 10250 };
-
 struct place {
     struct api_request *r;
     struct arena *a;
@@ -93,7 +91,7 @@ int connect_find_kubelet(struct api_request *r, const struct json *node, struct 
     const char *name = arena_strdup(&r->arena, json_path_cstr(node, "metadata.name"));
     if (!host || !name)
         return -E_NOMEM;
-    *ret_place = (struct api_proxy_target){.host = host, .port = port ? (uint16_t)port : KUBELET_PORT,
+    *ret_place = (struct api_proxy_target){.host = host, .port = port ? (uint16_t)port : KUBELET_DEFAULT_PORT,
                                            .server_name = name};
     return 0;
 }

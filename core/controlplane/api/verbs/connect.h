@@ -5,6 +5,8 @@
 
 #include "controlplane/api/request.h"
 
+enum { KUBELET_DEFAULT_PORT = 10250 };
+
 /* Where a Node's kubelet listens, in the request's arena; no target yet. -E_NOT_FOUND: the node has
  * no address; -E_FORBIDDEN: one that must not be dialled; -E_NOMEM. */
 int connect_find_kubelet(struct api_request *r, const struct json *node,

@@ -20,6 +20,7 @@
 #include "controlplane/controllers/nodes/early_eviction.h"
 #include "controlplane/controllers/nodes/node_witnesses.h"
 #include "controlplane/controllers/nodes/node_zones.h"
+#include "kube/machine_api/machine_power.h"
 #include "kube/machine_api/node_failure.h"
 #include "lib/codec/condition.h"
 
@@ -41,7 +42,7 @@ struct health { /* of one node, as observed */
 
 struct lifecycle {
     struct ctl_unit unit;
-    struct cache *nodes, *pods, *leases;
+    struct cache *nodes, *pods, *leases, *machines;
     int64_t grace_ms, unresponsive_grace_ms, early_eviction_ms;
     struct node_witnesses witnesses;
     struct early_eviction early;
@@ -73,6 +74,12 @@ static bool is_marked_unresponsive(const struct json *node)
 {
     return cstr_eq(ready_status(node), "Unknown") &&
            cstr_eq(json_path_cstr(ctl_condition(node, "Ready"), "reason"), NODE_UNRESPONSIVE);
+}
+
+/* The whole cluster was switched off, and this node is not back yet. */
+static bool is_suspended(const struct lifecycle *l, struct plan *p, const char *name)
+{
+    return machine_power_is_suspended(object_json(cache_get(l->machines, "", name), plan_arena(p)), 1000 * plan_now_s(p));
 }
 
 /* ---- taints ---- */
@@ -128,7 +135,7 @@ static bool may_execute(struct lifecycle *l, struct plan *p, const struct json *
 {
     const char *name = json_path_cstr(node, "metadata.name");
     int64_t wait_ms;
-    if (node_zones_all_silent(l->zones))
+    if (node_zones_all_silent(l->zones) || is_suspended(l, p, name))
         return false;
     for (size_t i = 0; i < EXECUTING; i++)
         if (find_taint(before, taints[i].taint, "NoExecute"))
@@ -364,7 +371,7 @@ static int evict_early(struct lifecycle *l, struct arena *a, struct plan *p, con
     const struct json *node = object_json(cache_get(l->nodes, "", name), a);
     struct health *h = map_get(&l->health, str_of(name));
     struct ctl_list pods;
-    if (!h || !is_marked_unresponsive(node) || !early_eviction_is_on(&l->early, a))
+    if (!h || !is_marked_unresponsive(node) || is_suspended(l, p, name) || !early_eviction_is_on(&l->early, a))
         return 0;
     const int64_t silent_ms = reported_ms(l, node);
     int64_t wait_ms = l->early_eviction_ms - silent_ms;
@@ -588,5 +595,7 @@ int node_lifecycle_start(struct ctl *c)
         rc = early_eviction_init(&l->early, u);
     if (rc == 0)
         rc = ctl_unit_cache(u, "/api/v1/pods", &l->pods);
+    if (rc == 0)
+        rc = ctl_unit_cache(u, "/apis/machine.keelson.dev/v1alpha1/nodemachines", &l->machines);
     return rc < 0 ? rc : cache_index_add(l->pods, "node", ctl_index_pod_node);
 }

@@ -272,6 +272,7 @@ static void record_exit(struct container *c, const struct runtime_exit *e)
     probes_stop(c);
     loop_timer_cancel(c->pod->node->loop, &c->stop.timer);
     lifecycle_cancel(c);
+    c->repeats = false;
     i->exited = true;
     i->exit_code = e->code;
     i->signal = e->signal;
@@ -325,6 +326,8 @@ void container_settle(struct container *c, bool sandbox)
     }
     if (c->kind != CONTAINER_INIT || sandbox)
         container_enter(c, CONTAINER_EXITED);
+    else
+        c->repeats = c->now.exit_code == 0;
 }
 
 static void take_instance(struct container *c, const char *id, uint32_t attempt)

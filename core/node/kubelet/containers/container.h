@@ -56,6 +56,7 @@ struct container {
     char *image_config;          /* JSON; only while creating */
     struct env_files *env_files; /* only while creating */
     bool never_ran;              /* starting failed: exit code 128 */
+    bool repeats; /* an init container that has succeeded, and runs again in a new sandbox */
     int stop_signal;
     struct container_stop stop;
     int64_t pull_at_ms;    /* in PULL_FAILED: the time of the next try */

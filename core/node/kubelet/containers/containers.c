@@ -98,6 +98,7 @@ static bool init_succeeded(const struct container *c)
 
 static void run_again(struct container *c)
 {
+    c->repeats = true;
     probes_set_ready(c, false);
     container_enter(c, CONTAINER_IDLE);
 }
@@ -207,7 +208,8 @@ bool containers_stop(struct step *s, int64_t grace_ms)
         struct container *c = p->containers[i];
         if (container_waiting(c))
             loop_timer_cancel(p->node->loop, &c->timer);
-        stop_container_within(c, STOP_POD, grace_ms, c->kind == CONTAINER_SIDECAR && later_alive);
+        stop_container_within(c, p->suspended ? STOP_SUSPEND : STOP_POD, grace_ms,
+                              c->kind == CONTAINER_SIDECAR && later_alive);
         later_alive |= c->kind != CONTAINER_EPHEMERAL && container_alive(c);
     }
     return pod_any_running(p);

@@ -35,6 +35,7 @@ static const struct {
     [STOP_RESIZE] = {STOP_AND_RESTART, "resize requires restart"},
     [STOP_RESTART_ALL] = {STOP_AND_RESTART},
     [STOP_CRI] = {STOP_BY_EXIT_CODE},
+    [STOP_SUSPEND] = {STOP_AND_RESTART},
 };
 
 static void signal_sent(void *ctx, const struct runtime_result *r)

@@ -25,7 +25,8 @@ enum stop_reason {
     STOP_IMAGE_CHANGED,
     STOP_RESIZE,
     STOP_RESTART_ALL,
-    STOP_CRI, /* its grace period is exact: with none, there is only SIGKILL */
+    STOP_CRI,     /* its grace period is exact: with none, there is only SIGKILL */
+    STOP_SUSPEND, /* the pod starts again with the machine */
     STOP_REASONS,
 };
 

@@ -6,6 +6,7 @@
 #include "lib/port/repair.h"
 
 #include "lib/base/log.h"
+#include "lib/codec/json_format.h"
 #include "lib/port/fd.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/server/repair_int.h"
@@ -18,6 +19,7 @@ enum { ARENA_MAX_BYTES = 1024 * 1024, FIRST_MAX_BYTES = 8 * 1024 * 1024 };
 #define BYTES "application/octet-stream"
 
 static void follow_log(struct repair *r);
+static void request_power(struct repair *r);
 
 static const struct repair_action {
     const char *name;
@@ -41,6 +43,8 @@ static const struct repair_action {
      OPERATION_FOLLOW_LOG, true},
     {"pcap", "interface host port seconds maxBytes packetBytes", "application/vnd.tcpdump.pcap",
      repair_stream, OPERATION_CAPTURE, true},
+    {"reboot", "force", "application/json", request_power, OPERATION_REBOOT, false},
+    {"shutdown", "force", "application/json", request_power, OPERATION_SHUTDOWN, false},
 };
 
 static void repair_free(struct repair *r)
@@ -164,6 +168,22 @@ static void follow_log(struct repair *r)
 {
     json_set_str(&r->arena, r->arguments, "query", r->request->query.text);
     repair_stream(r);
+}
+
+/* The API server passes these on if it has no quorum to store them. */
+static void request_power(struct repair *r)
+{
+    const struct node_options *o = &r->server->node->o;
+    const bool reboot = r->action->operation == OPERATION_REBOOT;
+    struct err err = {0};
+    const int rc = o->request_power
+                       ? o->request_power(o->ctx, reboot, json_get(r->arguments, "force"), &err)
+                       : err_set(&err, E_UNSUPPORTED, "this node has no machine agent");
+    json_format(&r->first,
+                "{\"kind\":\"Status\",\"apiVersion\":\"v1\",\"status\":\"Success\",\"code\":200,"
+                "\"message\":\"%s is %s. Without quorum, the request was not stored\"}",
+                o->node_name, reboot ? "rebooting" : "shutting down");
+    repair_end(r, rc, err.text);
 }
 
 /* ---- requests ---- */

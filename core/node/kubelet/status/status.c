@@ -8,6 +8,7 @@
 #include "node/kubelet/metrics/op_metrics.h"
 #include "node/kubelet/pod.h"
 #include "node/kubelet/resources/resize.h"
+#include "node/kubelet/shutdown.h"
 #include "node/kubelet/static_pods.h"
 #include "node/kubelet/status/events.h"
 
@@ -82,7 +83,7 @@ static const struct object *shown(const struct pod *p)
 
 bool status_pending(const struct pod *p)
 {
-    return shown(p) && (p->status->call || p->status->dirty || loop_timer_armed(&p->status->timer));
+    return shown(p) && !p->suspended && (p->status->call || p->status->dirty || loop_timer_armed(&p->status->timer));
 }
 
 void status_recall(struct pod *p, const struct json *tree)
@@ -223,7 +224,7 @@ void status_update(struct step *s)
 {
     struct pod *p = s->pod;
     struct buf text CLEANUP_BUF = {0};
-    if (!shown(p) || p->status->call || loop_timer_armed(&p->status->timer) || node_holds_pod_status(p->node))
+    if (!shown(p) || p->status->call || loop_timer_armed(&p->status->timer) || shutdown_holds_status(p))
         return;
     buf_init(&text, LIMIT_BODY_BYTES);
     struct json *status = status_build(s);

@@ -99,13 +99,18 @@ static struct json *build_one(struct step *s, const struct container *c, bool en
     struct arena *a = s->a;
     struct json *o = json_new(a, JSON_OBJECT), *state, *last;
     const struct json *spec = step_container(s, c);
-    const bool terminated = c->state == CONTAINER_EXITED || (ended && c->now.exited); /* also during a back-off */
-    const bool waiting = !terminated && (container_waiting(c) || c->state == CONTAINER_CREATING);
+    /* Unless the restart policy allows another run, the API refuses any state after `terminated`. */
+    const bool resumes = c->state == CONTAINER_EXITED && c->now.stop_reason == STOP_SUSPEND && !s->pod->phase &&
+                         c->kind != CONTAINER_EPHEMERAL;
+    const bool repeats = c->repeats && !str_is(json_path_str(s->spec, "restartPolicy"), "Always");
+    const bool terminated = repeats || (c->state == CONTAINER_EXITED && !resumes) ||
+                            (ended && c->now.exited); /* also during a back-off */
+    const bool waiting = !terminated && (resumes || container_waiting(c) || c->state == CONTAINER_CREATING);
     json_set_bool(a, o, "started", probes_started(c));
     json_set_bool(a, o, "ready", probes_ready(c) && c->kind != CONTAINER_EPHEMERAL);
     json_set_cstr(a, o, "name", c->name);
     /* Between creating and started nothing is said of the new instance: one patch fewer. */
-    const struct instance *shown = waiting && !c->now.exited ? &c->last : &c->now;
+    const struct instance *shown = (waiting || repeats) && !c->now.exited ? &c->last : &c->now;
     const char *image = c->repo_digest ? c->repo_digest : c->image_id ? c->image_id : "";
     json_set_i64(a, o, "restartCount", shown->id[0] ? shown->attempt : 0);
     json_set_cstr(a, o, "image", c->image_name ? c->image_name : json_path_cstr(spec, "image"));
@@ -136,10 +141,10 @@ static struct json *build_one(struct step *s, const struct container *c, bool en
         return o;
     }
     if (terminated)
-        put_terminated(a, state, &c->now);
+        put_terminated(a, state, shown);
     else
         json_set_path(a, state, "running.startedAt", json_new_cstr(a, time_text(a, c->now.started_ns)));
-    if (c->last.exited)
+    if (c->last.exited && shown != &c->last)
         put_terminated(a, last, &c->last);
     return o;
 }

@@ -53,6 +53,7 @@ export const volumes = clusterScoped<k8s.Volume>("v1", "PersistentVolume");
 export const backups = clusterScoped<machine.Backup>(MACHINE, "Backup");
 export const volumeJobs = clusterScoped<machine.VolumeJob>(MACHINE, "VolumeJob");
 export const machines = clusterScoped<machine.NodeMachine>(MACHINE, "NodeMachine");
+export const clusterShutdowns = clusterScoped<k8s.KubeObject>(MACHINE, "ClusterShutdown");
 export const members = clusterScoped<machine.Member>(MACHINE, "Member");
 export const notifiers = clusterScoped<machine.Notifier>(MACHINE, "Notifier");
 export const upgrades = clusterScoped<machine.Upgrade>(MACHINE, "Upgrade");

@@ -16,6 +16,7 @@ import { UsageGraphs } from "./usage";
 
 const AddNode = lazy(() => import("../actions/add-node"));
 const LoadImage = lazy(() => import("../actions/load-image"));
+const ShutDownCluster = lazy(() => import("../actions/shut-down-cluster"));
 
 /** Finds the object that has a node's name. */
 function lookup<T extends KubeObject>(objects: T[] = []): (node: KubeNode) => T | undefined {
@@ -53,6 +54,9 @@ export function Nodes(): VNode {
       actions={
         nodes.error?.code !== 403 && (
           <>
+            <Action label="Shut down the cluster" title="Shut down the cluster?">
+              <ShutDownCluster />
+            </Action>
             <Action label="Load an image" title="Load an image">
               <LoadImage />
             </Action>

@@ -60,6 +60,7 @@ static void begin(const char *nodes, const char *pods)
     snprintf(leases, sizeof leases, "%s,%s", lease("a", 0), lease("b", 0));
     unit_list(&f, NODES, 100, nodes);
     unit_list(&f, LEASES, 100, leases);
+    unit_list(&f, "/apis/machine.keelson.dev/v1alpha1/nodemachines", 100, "");
     unit_list(&f, PODS, 100, pods);
     objects_sync(&f);
 }

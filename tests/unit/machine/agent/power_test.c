@@ -130,6 +130,23 @@ static void a_reboot_happens_once_and_only_after_it_is_stored(void **state)
     assert_int_equal(fake.warnings, 0);
 }
 
+static void a_shutdown_expires_if_its_acceptance_is_seen_late(void **state)
+{
+    static const char *const forms[] = {"", ",'deadlineSeconds':300"};
+    (void)state;
+    for (size_t i = 0; i < 2; i++) {
+        start_in("first");
+        request("Shutdown", forms[i]);
+        observe();
+        script_turn(&fake.script, POWER_SHUTDOWN_TTL_MS + 1000);
+        store();
+        script_turn(&fake.script, 2000);
+        assert_string_equal(phase(), "Expired");
+        assert_int_equal(fake.running, OPERATION_NONE);
+        assert_false(terminating);
+    }
+}
+
 static void no_stored_state_makes_a_later_boot_act(void **state)
 {
     static const char *const actions[] = {"Reboot", "Shutdown", "Reset"};
@@ -312,6 +329,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_reboot_happens_once_and_only_after_it_is_stored),
         TEST(a_reboot_hurries_an_upgrade_and_replaces_only_one_that_stalls),
+        TEST(a_shutdown_expires_if_its_acceptance_is_seen_late),
         TEST(no_stored_state_makes_a_later_boot_act),
         TEST(a_request_that_the_api_has_expired_is_dropped),
         TEST(an_acceptance_that_arrives_late_is_dropped),
