@@ -16,7 +16,8 @@ from waiting import until
 
 SETNS = ctypes.CDLL(None).setns
 SERVER = "cd /tmp; echo $NODE >index.html; exec httpd -f -p 8080"
-CONTAINER = {"env": [{"name": "NODE", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}}]}
+CONTAINER = {"imagePullPolicy": "IfNotPresent",  # with Never, a pod is not evicted early
+             "env": [{"name": "NODE", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}}]}
 
 
 def workload(name: str, **pod_spec: Any) -> pods.Object:
