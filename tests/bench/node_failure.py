@@ -107,7 +107,7 @@ def rows(t: Any) -> None:
     def row(what: str, ours: float, theirs: float, text: str, limit: float) -> None:
         t.failed |= ours > limit
         now, before = ("never" if value == math.inf else text.format(value) for value in (ours, theirs))
-        t.beside(what, f"{now} ({'BEYOND the ' * (ours > limit)}limit {text.format(limit)})", before, theirs / ours if ours else 0)
+        t.beside(what, f"{now} ({'BEYOND the ' * (ours > limit)}limit {text.format(limit)})", before, theirs / ours if ours and theirs < math.inf else 0)
     runs = [subprocess.Popen([os.path.abspath(__file__)], env={**os.environ, "KEELSON": str(build.absolute() / "keelson")},
                              stdout=subprocess.PIPE) for build in (Path(host.BUILD), last_release_build())]
     outputs = [run.communicate()[0] for run in runs]
