@@ -92,6 +92,11 @@ def mounted_users(h: hosts.Hosts) -> None:
                      securityContext=context, restartPolicy="Never"))
         wait_status(h, name, "terminated")
         same(h.api().logs(name), "7 8\n")
+    image = layers.Registry(hosts.NETWORK + ".1").add("group", [layers.busybox(), layers.tar({"etc/group": b"more:x:9:\n"})], User="4242:more")
+    apply(h, pod("covered-group", "echo $(busybox id -u) $(busybox id -G)", EMPTY, restartPolicy="Never", container={
+        "image": image, "imagePullPolicy": "IfNotPresent", "volumeMounts": [{"name": "v", "mountPath": "/etc"}]}))
+    wait_status(h, "covered-group", "terminated")
+    same(h.api().logs("covered-group"), "4242 9\n")
 
 
 def other_kubelets(h: hosts.Hosts) -> None:
@@ -140,6 +145,16 @@ def sources_that_went(h: hosts.Hosts) -> None:
     kubectl(h, "exec", "stays", "--", "killall", "sleep", check=False)
     wait_status(h, "stays", '"restartCount": 1')
     same(until(lambda: inside(h, "stays", "cat /v/a")), "b")
+
+
+def late_source(h: hosts.Hosts) -> None:
+    mounts = [{"name": "v", "mountPath": "/one", "subPath": "a"}]
+    apply(h, pod("early-mount", "sleep 10000; exit", {"configMap": {"name": "late", "optional": True}}, {"volumeMounts": mounts}))
+    wait_ready(h, "early-mount")
+    apply(h, thing("ConfigMap", "late", data={"a": "b"}))
+    kubectl(h, "exec", "early-mount", "--", "killall", "sleep", check=False)
+    wait_status(h, "early-mount", '"restartCount": 1')
+    same(until(lambda: inside(h, "early-mount", "cat /one")), "b")
 
 
 def longest_names(h: hosts.Hosts) -> None:
@@ -231,6 +246,7 @@ if __name__ == "__main__":
         ("of a container's runs two are kept, and /etc/hosts outlasts them", old_containers),
         ("a deadline ends pods that run and pods that wait", deadlines),
         ("pods whose Secret went while the kubelet was away restart and are deleted", sources_that_went),
+        ("a subPath that was missing has its file once the source exists and the container restarts", late_source),
         ("a pod with the longest names runs, has logs and events, and leaves nothing", longest_names),
         ("what cannot run says why in its status", rejections),
         ("or in an event", warnings),

@@ -71,6 +71,9 @@ static int its_volume(struct step *s, const struct json *claim, struct json **re
     if (!storage_reaches(volume, p->node->o.node_name, json_path(node, "metadata.labels")))
         return err_set(err, E_CONFLICT, "volume node affinity: \"%s\" is not accessible from node %s", name,
                        p->node->o.node_name);
+    if (volumes_check_path("hostPath.path", json_path_str(volume, "spec.hostPath.path"), err) < 0 ||
+        volumes_check_path("local.path", json_path_str(volume, "spec.local.path"), err) < 0)
+        return -err->code;
     *ret_volume = volume;
     return 0;
 }
@@ -177,7 +180,7 @@ static void set_volume(struct step *s, struct volume *v, const struct json *volu
         } else {
             v->may_create = volumes_may_create(host);
             volume_begin(v);
-            rt->ops->host_path(rt->self, v->path, json_path_cstr(host, "type"), volume_set_done, v);
+            rt->ops->host_path(rt->self, v->path, json_path_cstr(host, "type"), true, volume_set_done, v);
         }
     }
 }
