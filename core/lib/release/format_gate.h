@@ -80,12 +80,16 @@
     /* A NodeMachine may have spec.trial, and reasons in its status. The old code is \
      * kube/machine_api/trial_old_form.h, which also serves workers that run 0.4.0. */ \
     X(TYPED_TRIALS, 5, OLD_RELEASE, "") \
+    /* A configuration may set the periods after a node's failure. */ \
+    X(NODE_FAILURE_KEYS, 5, OLD_RELEASE, "") \
     /* A deleted volume's record has its claim's metadata, which makes it too long for 0.4.0. */ \
     X(CLAIM_METADATA, 5, OLD_RELEASE, "") \
     /* Volume backups and restores are VolumeJobs, and a claim in a Backup's status has the reason \
      * why it was skipped. The old code is kube/volume/volume_job_old_form.h and its users, which \
      * also serve workers that run 0.4.0. */ \
-    X(VOLUME_JOBS, 5, OLD_RELEASE, "")
+    X(VOLUME_JOBS, 5, OLD_RELEASE, "") \
+    /* The cluster may be shut down: a NodeMachine's spec.power may have a deadline. */ \
+    X(CLUSTER_SHUTDOWN, 5, OLD_RELEASE, "")
 /* clang-format on */
 
 enum format_gate {

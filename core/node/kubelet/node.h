@@ -16,6 +16,7 @@
 #include "lib/port/machine_operation.h"
 #include "lib/port/net_prefix.h"
 #include "lib/port/runtime.h"
+#include "lib/port/shutdown.h"
 #include "lib/port/tls.h"
 #include "lib/net/resolve.h"
 
@@ -25,6 +26,7 @@ struct object;
 struct offline;
 struct pool_notes;
 struct rules_host_port;
+struct silent_nodes;
 
 enum node_mark { NODE_READY, NODE_FIRST_POD, NODE_MARKS };
 
@@ -83,8 +85,11 @@ struct node_options {
     void (*relay_wanted)(void *ctx, bool wanted);
     struct node_path_limits (*path_limits)(void *ctx); /* optional */
     void (*keys_changed)(void *ctx); /* optional: those of volumes may have, on the disk */
+    void (*silent_changed)(void *ctx); /* optional: node_silent_nodes has */
+    /* Optional: a reboot or shutdown that could not be stored. It begins after the response. */
+    int (*request_power)(void *ctx, bool reboot, bool force, struct err *err);
     void *ctx;
-    const struct route_probe *route_probe; /* optional: without it, direct routes are not verified */
+    const struct route_probe *route_probe; /* optional: without it, neither direct routes nor peers are probed */
     bool leaving; /* the machine is being reset: its Node is not created again */
     bool appliance; /* it accepts uploaded releases */
     bool selinux; /* the machine runs with it */
@@ -107,6 +112,7 @@ bool node_set_addresses(struct node *n, const struct net_addr *addrs, size_t cou
 /* All Services, for others in this process who need them. The node's own. */
 struct cache *node_services(const struct node *n);
 struct cache *node_self(const struct node *n); /* the same for its own Node */
+const struct silent_nodes *node_silent_nodes(const struct node *n); /* always current, and kept until node_free */
 
 /* The machine is going down: network and CSI volumes are unmounted, and no new pods taken. graceful: all pods are
  * terminated and become Failed. done gets the options' ctx, within shutdown_limit_ms (port/shutdown.h). A further
@@ -115,6 +121,9 @@ void node_shut_down(struct node *n, bool graceful, void (*done)(void *ctx));
 /* A graceful shutdown that nobody is timing yet: pods get up to SHUTDOWN_PLANNED_MS, unless a call has `hurry`. Call it
  * until it returns true, which `done` announces. Meanwhile `waiting`, which may be NULL, says what takes the time. */
 bool node_terminate_pods(struct node *n, bool hurry, void (*done)(void *ctx), struct err *waiting);
+/* The same stages, but the pods keep their status, and their containers run again after the next boot. It takes over from
+ * a shutdown that is under way. Call it until it returns SUSPEND_DONE, which takes at most the least `within_ms`. */
+enum suspend_progress node_suspend_pods(struct node *n, struct suspend_request request, struct err *waiting);
 bool node_is_shutting_down(const struct node *n);
 /* Of the stages in `pods.shutdown_grace_period_by_pod_priority`. 0: there are none. */
 int64_t node_shutdown_ms(const struct node *n);

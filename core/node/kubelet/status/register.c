@@ -5,20 +5,24 @@
  *      |there                      v
  *      +--> PATCH labels --> PATCH status, again each 10 s if it changed, or after 5 min
  *           (only if they differ; a failure is retried and holds up nothing)
- *   GET lease --404--> POST | PUT, each 10 s
+ *   GET lease --404--> POST | PUT, each 10 s, and when the silent peers change
  */
 #include "node/kubelet/status/register.h"
 
 #include <stdio.h>
 
 #include "kube/client/node_writer.h"
+#include "kube/machine_api/silent_nodes.h"
+#include "kube/machine_api/node_failure.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
+#include "lib/codec/condition.h"
 #include "lib/codec/patch.h"
 #include "lib/codec/time.h"
 #include "node/kubelet/admit.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/network/path_checks.h"
+#include "node/kubelet/network/silent_peers.h"
 #include "node/kubelet/status/cloud.h"
 #include "node/kubelet/status/configured.h"
 #include "node/kubelet/status/status.h"
@@ -54,6 +58,7 @@ struct registration {
     char acquired[TIME_TEXT]; /* this process's first renewal of the lease; or "" */
     struct node_writer creation, labels, status;
     struct client_call *lease_call;
+    struct cache_listener *self_listener;
 };
 
 static const char merge_patch[] = "application/merge-patch+json";
@@ -367,8 +372,9 @@ static struct json *lease_spec(struct registration *r, struct arena *a)
     return spec;
 }
 
-static struct json *new_lease(struct registration *r, struct arena *a)
+static struct json *new_lease(struct registration *r, struct arena *a, bool patch)
 {
+    const char *silent = silent_peers_report(r->node->silent_peers);
     struct json *o = json_new(a, JSON_OBJECT), *owner;
     json_set_cstr(a, o, "apiVersion", "coordination.k8s.io/v1");
     json_set_cstr(a, o, "kind", "Lease");
@@ -376,6 +382,9 @@ static struct json *new_lease(struct registration *r, struct arena *a)
     json_set_path(a, o, "metadata.namespace", json_new_cstr(a, "kube-node-lease"));
     if (r->node->o.disk_id && r->node->o.disk_id[0])
         json_set_cstr(a, json_object_at(a, json_get(o, "metadata"), "annotations"), STORAGE_DISK_ID, r->node->o.disk_id);
+    if (silent || patch)
+        json_set(a, json_object_at(a, json_get(o, "metadata"), "annotations"), SILENT_NODES_ANNOTATION,
+                 silent ? json_new_cstr(a, silent) : json_new(a, JSON_NULL));
     if (r->uid) {
         owner = json_append(a, json_array_at(a, json_get(o, "metadata"), "ownerReferences"),
                             json_new(a, JSON_OBJECT));
@@ -397,7 +406,7 @@ static void lease_patched(void *ctx, const struct client_reply *reply)
         return;
     }
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    int rc = ask(r, "POST", lease_path(r, &a, false), NULL, new_lease(r, &a), renewed, &r->lease_call);
+    int rc = ask(r, "POST", lease_path(r, &a, false), NULL, new_lease(r, &a, false), renewed, &r->lease_call);
     if (rc < 0)
         lease_failed(r, err_text(rc));
 }
@@ -410,7 +419,7 @@ static void on_lease_timer(void *ctx)
     if (r->lease_busy || !r->created)
         return;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    struct json *body = new_lease(r, &a); /* with the owner: join/name_claim.h creates it without */
+    struct json *body = new_lease(r, &a, true); /* with the owner: join/name_claim.h creates it without */
     r->lease_busy = true;
     int rc = ask(r, "PATCH", lease_path(r, &a, true), merge_patch, body, lease_patched, &r->lease_call);
     if (rc < 0)
@@ -419,11 +428,24 @@ static void on_lease_timer(void *ctx)
 
 /* ---- life ---- */
 
+/* An outage of a few seconds is enough for that mark, and the node's pods are not ready until it is corrected. */
+static void self_changed(void *ctx, struct object *old, struct object *new)
+{
+    struct arena a CLEANUP_ARENA = {0};
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    if (old && str_is(json_path_str(condition_find(object_read(new, &a), "Ready"), "reason"), NODE_UNRESPONSIVE))
+        registration_refresh(ctx);
+}
+
 int registration_new(struct node *n, struct registration **ret_registration)
 {
+    static const struct cache_handlers handlers = {.changed = self_changed};
     struct registration *r = mem_zalloc(sizeof *r);
-    if (!r)
-        return -E_NOMEM;
+    const int rc = r ? cache_listen(n->self, &handlers, r, &r->self_listener) : -E_NOMEM;
+    if (rc < 0) {
+        mem_free(r);
+        return rc;
+    }
     r->node = n;
     r->lease_retry_ms = RETRY_FIRST_MS;
     node_writer_init(&r->creation, &(struct node_writer_options){
@@ -445,6 +467,7 @@ void registration_free(struct registration *r)
 {
     if (!r)
         return;
+    cache_unlisten(r->self_listener);
     loop_timer_cancel(r->node->loop, &r->status_timer);
     loop_timer_cancel(r->node->loop, &r->lease_timer);
     node_writer_done(&r->creation);
@@ -465,6 +488,15 @@ void registration_refresh(struct registration *r)
         r->status_again = true;
     else
         loop_timer_set(r->node->loop, &r->status_timer, 0);
+}
+
+/* A request under way has the former content, and may be waiting for a silent server. */
+void registration_renew(struct registration *r)
+{
+    if (r->lease_call)
+        client_cancel(r->node->client, r->lease_call);
+    r->lease_retry_ms = RETRY_FIRST_MS;
+    lease_later(r, 0);
 }
 
 bool registration_reported_ready(const struct registration *r)
