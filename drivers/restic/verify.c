@@ -34,7 +34,7 @@ struct verification {
     char first[200];               /* the line that reports the first damage */
     struct files packs, snapshots; /* that are corrupt */
     bool cannot_list;              /* then restic takes all packs for lost */
-    bool has_rebuilt_index;
+    bool has_checked, has_rebuilt_index;
 };
 
 static void add_file(struct files *f, struct str id)
@@ -71,7 +71,8 @@ static bool take_line(void *ctx, struct str line)
     return true;
 }
 
-/* It uses a new cache of its own. */
+/* Each check needs an empty cache. The first takes the lane's, so that the listing which follows
+ * reads no snapshot again; for a later one, restic makes its own. */
 static int run_check(struct verification *v, int64_t part, int64_t parts, struct err *err)
 {
     struct restic_command r;
@@ -80,6 +81,9 @@ static int run_check(struct verification *v, int64_t part, int64_t parts, struct
     r.on_line = take_line;
     r.ctx = v;
     v->cannot_list = false;
+    if (!v->has_checked)
+        restic_command_add(&r, "--with-cache", "");
+    v->has_checked = true;
     STR_MUST_FORMAT(subset, sizeof subset, "%lld/%lld", (long long)part, (long long)parts);
     if (parts)
         restic_command_add(&r, "--read-data-subset=", subset);

@@ -432,6 +432,10 @@ def a_run_reads_each_snapshot_once_and_leaves_no_cache(top: Path) -> None:
     m.back_up("c")
     m.step("expire", keep=1)
     same(len([key for _, key in m.server.requests if key.endswith(snapshot.name)]), 1)
+    stored = [{"namespace": "shop", "name": "b", "time": m.points("b")[0]["time"]}]
+    m.server.requests.clear()
+    same(m.step("verify", stored=stored), {"damaged": False})
+    same(len([key for _, key in m.server.requests if key.endswith(snapshot.name)]), 1)
 
 
 def stuck_steps_fail_with_what_the_server_said(top: Path) -> None:
