@@ -1,4 +1,5 @@
 // Powers off every appliance.
+import "../views/shell"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { request, warningsOf } from "../api/client";
