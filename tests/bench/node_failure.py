@@ -8,14 +8,11 @@ this measures a cluster of $KEELSON."""
 import json
 import math
 import os
-import re
 import subprocess
 import sys
 import time
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
 from pathlib import Path
-from typing import Any, Callable
+from typing import Any
 
 import host
 
@@ -23,12 +20,10 @@ sys.path.insert(0, os.path.join(host.TOP, "tests", "lib"))
 import hosts  # noqa: E402
 from failover import Cluster  # noqa: E402
 from released_build import LAST_RELEASE, last_release_build  # noqa: E402
-from waiting import until  # noqa: E402
 
 FAILURES = os.environ.get("FAILURES", "leader follower worker quorum").split()
 IDLE_SECONDS = int(os.environ.get("IDLE_SECONDS", "120"))
-SETTLE_SECONDS, GIVE_UP_SECONDS, WITHOUT_QUORUM_SECONDS = 30, 420, 70
-INTERVAL_SECONDS, STALL_SECONDS = 0.1, 1.0
+SETTLE_SECONDS, GIVE_UP_SECONDS = 30, 420
 LIMIT_SECONDS = {"Service works": 5, "Ingress works": 5, "endpoints withdrawn": 15, "node address withdrawn": 15,
                  "Deployment responds": 45, "health names it": 20}
 MORE_CPU_PERCENT = 0.1
@@ -43,52 +38,13 @@ def idle_cpu(h: Cluster) -> Metrics:
     return {kind: 100 * sum(h.cpu_seconds(n) - before[n] for n in nodes) / len(nodes) / IDLE_SECONDS for kind, nodes in kinds.items()}
 
 
-def effects(h: Cluster, observer: str, dead: str, deployment: str) -> dict[str, Callable[[], object]]:
-    kubeconfig = Path(h.dir, "observer.kubeconfig")
-    kubeconfig.write_text(re.sub(r"https://[0-9.:]+", f"https://{h.host(observer).api}", Path(h.kubeconfig(observer)).read_text()))
-
-    def endpoints_withdrawn() -> bool:
-        slices = h.api(observer).list("endpointslices", labelSelector="kubernetes.io/service-name=web")
-        return not any(e["nodeName"] == dead and e["conditions"]["ready"] for s in slices for e in s["endpoints"])
-
-    def address_withdrawn() -> bool:
-        status = h.api(observer).get("ingress", "web")["status"]
-        return h.host(dead).address not in [entry["ip"] for entry in status["loadBalancer"]["ingress"]]
-
-    def health_names_it() -> bool:
-        health = subprocess.run([h.binary, "health", "--kubeconfig", kubeconfig], capture_output=True, text=True, check=False)
-        return bool(health.returncode) and any(dead in line and not line.startswith("Note") for line in health.stdout.splitlines())
-    return {"endpoints withdrawn": endpoints_withdrawn, "node address withdrawn": address_withdrawn,
-            "Deployment responds": lambda: h.request(observer, h.ips[deployment], 0.5).node, "health names it": health_names_it}
-
-
-def time_of(effect: Callable[[], object]) -> float:
-    until(effect, seconds=GIVE_UP_SECONDS)
-    return time.monotonic()
-
-
 def fail(h: Cluster, failure: str) -> Metrics:
-    """The seconds until each effect. A path works from the last request on that failed or stalled."""
     leader = h.leader()
     followers = [node for node in h.controls if node != leader]
     dead = {"leader": [leader], "follower": followers[:1], "worker": ["node4"], "quorum": followers}[failure]
     observer = next(node for node in h.controls if node not in dead)
-    awaited = effects(h, observer, dead[0], failure) if len(dead) == 1 else {}
-    if awaited:
-        h.deploy(failure, dead[0])
-    with ExitStack() as stack, ThreadPoolExecutor(len(LIMIT_SECONDS)) as pool:
-        sent = {path: stack.enter_context(h.requests(observer, ip, INTERVAL_SECONDS)) for path, ip in h.paths(observer).items()}
-        began = time.monotonic()
-        h.power_off(*dead)
-        metrics = {what: at - began for what, at in zip(awaited, pool.map(time_of, awaited.values()))}
-        time.sleep(0 if awaited else WITHOUT_QUORUM_SECONDS)
-        ended = time.monotonic()
-    for path, results in sent.items():
-        last = max((r.sent for r in results if not r.node or r.seconds > STALL_SECONDS), default=began)
-        metrics[f"{path} works"] = math.inf if last > ended - 10 else last - began
-    h.power_on(*dead)
-    until(lambda: len(h.api(observer).get("ingress", "web")["status"]["loadBalancer"]["ingress"]) == len(h.hosts))
-    h.wait_all_served()
+    metrics = h.outage(failure, dead, observer, GIVE_UP_SECONDS)
+    h.recover(dead, observer)
     time.sleep(SETTLE_SECONDS)
     return metrics
 

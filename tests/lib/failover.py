@@ -1,19 +1,24 @@
-"""Three control plane nodes and a worker that each serve the Service `web`, clients of it, and power cuts."""
+"""Three control plane nodes and any workers that each serve the Service `web`, clients of it, and power cuts."""
 
 import contextlib
 import ctypes
+import math
 import os
+import re
 import socket
+import subprocess
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
+from pathlib import Path
 from typing import Any, NamedTuple
 
 import hosts
 import pods
-from waiting import until
+from waiting import DEADLINE, until
 
+INTERVAL_SECONDS, STALL_SECONDS, WITHOUT_QUORUM_SECONDS = 0.1, 1.0, 70
 SETNS = ctypes.CDLL(None).setns
 SERVER = "cd /tmp; echo $NODE >index.html; exec httpd -f -p 8080"
 CONTAINER = {"imagePullPolicy": "IfNotPresent",  # with Never, a pod is not evicted early
@@ -34,8 +39,8 @@ class Result(NamedTuple):
 
 
 class Cluster(hosts.Hosts):
-    def __init__(self) -> None:
-        super().__init__(4, control=3)
+    def __init__(self, count: int = 4) -> None:
+        super().__init__(count, control=3)
         self.ips: dict[str, str] = {}  # of Services
 
     def serve(self) -> None:
@@ -137,8 +142,52 @@ class Cluster(hosts.Hosts):
             hosts.ip("link", "set", self.host(node).link, "up")
             self.start(node, wait=False)
 
-    def leader(self) -> str:
-        rows = self.api(self.some_control()).table("members").splitlines()
+    def effects(self, observer: str, dead: str, deployment: str) -> dict[str, Callable[[], object]]:
+        kubeconfig, text = Path(self.dir, "observer.kubeconfig"), Path(self.kubeconfig(observer)).read_text()
+        kubeconfig.write_text(re.sub(r"https://[0-9.:]+", f"https://{self.host(observer).api}", text))
+
+        def endpoints_withdrawn() -> bool:
+            slices = self.api(observer).list("endpointslices", labelSelector="kubernetes.io/service-name=web")
+            return not any(e["nodeName"] == dead and e["conditions"]["ready"] for s in slices for e in s["endpoints"])
+
+        def health_names_it() -> bool:
+            health = subprocess.run([self.binary, "health", "--kubeconfig", kubeconfig], capture_output=True, text=True, check=False)
+            return bool(health.returncode) and any(dead in line and not line.startswith("Note") for line in health.stdout.splitlines())
+        return {"endpoints withdrawn": endpoints_withdrawn,
+                "node address withdrawn": lambda: self.host(dead).address not in self.ingress_addresses(observer),
+                "Deployment responds": lambda: self.request(observer, self.ips[deployment], 0.5).node, "health names it": health_names_it}
+
+    def ingress_addresses(self, observer: str) -> list[str]:
+        return [entry["ip"] for entry in self.api(observer).get("ingress", "web")["status"]["loadBalancer"]["ingress"]]
+
+    def outage(self, name: str, dead: list[str], observer: str, deadline: float = DEADLINE) -> dict[str, float]:
+        """Cuts their power, and returns the seconds until each effect. A single node first gets a Deployment of that name.
+        A path works from the last request on that failed or stalled."""
+        def time_of(what: str) -> float:
+            until(awaited[what], seconds=deadline, what=what)
+            return time.monotonic()
+        awaited = self.effects(observer, dead[0], name) if len(dead) == 1 else {}
+        if awaited:
+            self.deploy(name, dead[0])
+        with contextlib.ExitStack() as stack, ThreadPoolExecutor(8) as pool:
+            sent = {path: stack.enter_context(self.requests(observer, ip, INTERVAL_SECONDS)) for path, ip in self.paths(observer).items()}
+            began = time.monotonic()
+            self.power_off(*dead)
+            seconds = {what: at - began for what, at in zip(awaited, pool.map(time_of, awaited))}
+            time.sleep(0 if awaited else WITHOUT_QUORUM_SECONDS)
+            ended = time.monotonic()
+        for path, results in sent.items():
+            last = max((r.sent for r in results if not r.node or r.seconds > STALL_SECONDS), default=began)
+            seconds[f"{path} works"] = math.inf if last > ended - 10 else last - began
+        return seconds
+
+    def recover(self, dead: list[str], observer: str) -> None:
+        self.power_on(*dead)
+        until(lambda: len(self.ingress_addresses(observer)) == len(self.hosts))
+        self.wait_all_served()
+
+    def leader(self, observer: str = "") -> str:
+        rows = self.api(observer or self.some_control()).table("members").splitlines()
         return str(next(name for row in rows if "Leader" in row for name in self.controls if name in row.split()))
 
     def cpu_seconds(self, node: str) -> float:

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Which faults make a node silent, with real packets, and where Services and Ingress then send new connections.
-tests/unit/node/kubelet/silent_peers_test.c bounds the times."""
+The simulator's scenarios `node-failure` bound the times."""
 
 import contextlib
 import os
@@ -14,10 +14,10 @@ import hosts  # noqa: E402
 import incidents  # noqa: E402
 from control import expect  # noqa: E402
 from failover import Cluster  # noqa: E402
-from waiting import until  # noqa: E402
+from waiting import retry, until  # noqa: E402
 
 ANNOTATION = "machine.keelson.dev/silent-nodes"
-LONGER_THAN_DETECTION, LONGER_THAN_EVICTION = 8, 45  # seconds
+LONGER_THAN_DETECTION, LONGER_THAN_LATE, LONGER_THAN_EVICTION = 8, 20, 45  # seconds
 
 
 def reports(h: Cluster, at: str = "node1") -> dict[str, str]:
@@ -29,6 +29,10 @@ def verdicts(h: Cluster) -> list[str]:
     return [f"{node}: {line}" for node in h.hosts for line in h.log(node, 100000).splitlines() if "does not respond at" in line]
 
 
+def events(h: Cluster, reason: str) -> list[str]:
+    return sorted(e["message"] for e in retry(lambda: h.api().list("events")) if e["reason"] == reason)
+
+
 def recovered(h: Cluster) -> None:
     until(lambda: reports(h), lambda found: not found, what="the reports to be withdrawn")
     h.wait_all_served()
@@ -36,10 +40,11 @@ def recovered(h: Cluster) -> None:
 
 @contextlib.contextmanager
 def harmless(h: Cluster) -> Iterator[None]:
-    before = verdicts(h)
+    before, marks = verdicts(h), events(h, "NodeNotReady")
     yield
     time.sleep(LONGER_THAN_DETECTION / 2)
     expect(verdicts(h) == before, [line for line in verdicts(h) if line not in before])
+    expect(events(h, "NodeNotReady") == marks, "a node was marked")
 
 
 @contextlib.contextmanager
@@ -58,7 +63,7 @@ def serve(h: Cluster) -> None:
 
 def never_evicted(h: Cluster) -> None:
     found = [(p["spec"]["nodeName"], p["metadata"].get("deletionTimestamp")) for p in h.api().list("pods", labelSelector="app=single")]
-    created = [e for e in h.api().list("events") if e["reason"] == "SuccessfulCreate" and "single" in e["message"]]
+    created = [message for message in events(h, "SuccessfulCreate") if "single" in message]
     expect(found == [("node4", None)] and len(created) == 1, (found, created))
 
 
@@ -81,13 +86,23 @@ def restarts(h: Cluster) -> None:
 def stalls(h: Cluster) -> None:
     with harmless(h):
         h.pause("node4")
-        time.sleep(LONGER_THAN_DETECTION)
+        time.sleep(LONGER_THAN_LATE)
         h.resume("node4")
         for _ in range(5):
             h.cut("node4")
             time.sleep(1.8)  # with the two commands, about two seconds
             h.heal()
             time.sleep(2.3)
+
+
+def election(h: Cluster) -> None:
+    with harmless(h):
+        old = h.leader()
+        other = next(node for node in h.controls if node != old)
+        h.pause(old)
+        until(lambda: h.leader(other), lambda new: new != old)
+        h.resume(old)
+        time.sleep(LONGER_THAN_LATE)
 
 
 def closed_port(h: Cluster) -> None:
@@ -135,6 +150,19 @@ def loss_of_quorum(h: Cluster) -> None:
     recovered(h)
 
 
+def site_power_cut(h: Cluster) -> None:
+    h.deploy("last", "node4")
+    h.power_off(*h.hosts)
+    h.power_on("node1")
+    for count in range(2, len(h.nodes) + 1):
+        time.sleep(LONGER_THAN_EVICTION)
+        h.power_on(h.nodes[count - 1])
+        h.wait_served("node1", *h.nodes[:count])
+    recovered(h)
+    until(lambda: h.request("node1", h.ips["last"]).node, lambda node: node == "node4")
+    expect(len([message for message in events(h, "SuccessfulCreate") if "last" in message]) == 1, "its pod was replaced")
+
+
 if __name__ == "__main__":
     hosts.enter_namespace()
     sys.exit(hosts.run(Cluster(), [
@@ -142,10 +170,12 @@ if __name__ == "__main__":
         ("10% packet loss makes no node silent", packet_loss),
         ("nor does a restart of Keelson's processes", restarts),
         ("nor a stall of the processes, or of the network for two seconds", stalls),
+        ("nor an election", election),
         ("nor a firewall that closes the kubelet's port", closed_port),
         ("in a one-way partition, only its two ends avoid each other", one_way_partition),
         ("after a flapping link, all backends are used again", flapping_link),
         ("none of these faults has evicted a pod", never_evicted),
         ("all nodes report a dead leader and avoid it until it returns", death_of_the_leader),
         ("without quorum, the survivors serve from their own pods and API server", loss_of_quorum),
+        ("after a site's power cut, each node serves as it returns, and no pod is evicted", site_power_cut),
     ]))

@@ -217,6 +217,7 @@ def exposes_nothing_new(c: Control) -> None:
         retry(lambda: expect(f"keelson.dev/{switch}=auto" in c.api.table("events"), f"no event names {switch}"))
     expect([c.json(f"{kind}/door")["status"] for kind in ("service", "ingress")] == [{"loadBalancer": {}}] * 2, "they have a status")
     expect("keelson-ingress" not in c.api.table("namespaces"), "the Ingress has routes")
+    expect("keelson.dev/early-eviction" not in str(c.json("namespace/kube-system")), "early evictions were turned on")
 
 
 def load_balancers_and_classless_ingresses_wait_for_their_switches(c: HostNode) -> None:
