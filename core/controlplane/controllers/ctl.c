@@ -185,6 +185,7 @@ int ctl_new_selected(const struct ctl_options *o, const char *const *names, stru
     c->warn = o->warn;
     c->try_moves = o->try_moves;
     c->settings = o->settings;
+    c->node_name = o->node_name;
     c->disabled = o->disabled;
     c->ca_pem = o->ca_pem;
     c->cluster = o->cluster ? o->cluster : &cluster_net_default;

@@ -80,6 +80,7 @@ struct ctl_options {
                      const char **ret_refusals);
     void *ctx;
     const struct json *settings; /* keelson.yaml, kept; or NULL */
+    const char *node_name;       /* of this machine, kept; or NULL */
     const struct ctl_replicas *replicas; /* outlives ctl; NULL: membership is not ours to keep */
     struct stored_format format;
     const struct json *disabled; /* `disable` of keelson.yaml, kept; or NULL */

@@ -23,6 +23,7 @@ struct ctl {
                      const char **ret_refusals);
     void *client_ctx; /* of all five */
     const struct json *settings;
+    const char *node_name;
     const char *account; /* of the controller being started */
     const struct ctl_replicas *replicas;
     struct stored_format format;

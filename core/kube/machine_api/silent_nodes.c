@@ -9,11 +9,16 @@ static struct str key_of(const struct net_addr *addr)
 int silent_nodes_add(struct silent_nodes *s, const struct json *node)
 {
     struct net_addr addr;
+    bool has_family[2] = {false, false};
     int rc = map_set(&s->names, json_path_str(node, "metadata.name"), s, NULL);
-    for (const struct json *j = json_first(json_path(node, "status.addresses")); j; j = j->next)
-        if (rc == 0 && str_is(json_path_str(j, "type"), "InternalIP") &&
-            net_addr_parse(json_path_str(j, "address"), false, &addr) == 0)
-            rc = map_set(&s->addresses, key_of(&addr), s, NULL);
+    for (const struct json *j = json_first(json_path(node, "status.addresses")); j; j = j->next) {
+        if (rc < 0 || !str_is(json_path_str(j, "type"), "InternalIP") ||
+            net_addr_parse(json_path_str(j, "address"), false, &addr) < 0 ||
+            has_family[addr.family == 6])
+            continue;
+        has_family[addr.family == 6] = true;
+        rc = map_set(&s->addresses, key_of(&addr), s, NULL);
+    }
     return rc;
 }
 

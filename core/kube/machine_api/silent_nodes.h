@@ -20,7 +20,8 @@ struct silent_nodes { /* all-zero is empty */
     struct map names, addresses;
 };
 
-/* Adds a Node, with its InternalIPs. -E_NOMEM. */
+/* Adds a Node, with its first InternalIP of each family. No probe has shown that a further one is
+ * silent, or even the node's. -E_NOMEM. */
 int silent_nodes_add(struct silent_nodes *s, const struct json *node) MUST_CHECK;
 void silent_nodes_clear(struct silent_nodes *s);
 /* Whether an endpoint of an EndpointSlice is on one of them: by its nodeName, or else by its

@@ -6,6 +6,7 @@
 #include "lib/base/assert.h"
 #include "lib/base/mem.h"
 #include "lib/port/check_socket.h"
+#include "lib/port/rules.h"
 #include "tests/sim/runtime/fake.h"
 
 enum { QUERY_BYTES = 512, HEADER_BYTES = 12, OPT_RECORD_BYTES = 11 };
@@ -81,7 +82,18 @@ static void routes_apply(void *self, const struct runtime_routes *routes, runtim
 static void rules_apply(void *self, const struct rules_table *t, runtime_rejected_fn *rejected,
                         runtime_done_fn *done, void *ctx)
 {
-    (void)self, (void)t, (void)rejected;
+    struct fake_service *s = &fake_call(TABLE_GET, (struct table_request){0})->service;
+    (void)self, (void)rejected;
+    if (!t->partial)
+        s->backends = 0;
+    for (size_t i = 0; i < t->former_count; i++)
+        if (net_addr_same_ip(&t->former[i].vip, &s->vip))
+            s->backends = 0;
+    for (size_t i = 0; i < t->service_count; i++)
+        if (net_addr_same_ip(&t->services[i].vip, &s->vip))
+            s->backends = t->services[i].backend_count;
+    if (s->backends < s->fewest_backends)
+        s->fewest_backends = s->backends;
     fake_respond(done, ctx, 0);
 }
 

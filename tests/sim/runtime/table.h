@@ -45,10 +45,17 @@ struct fake_container {
     bool unreported;           /* it has exited, and the role has sent no event yet */
 };
 
+/* The backends that the kernel has for the one Service that a scenario observes. */
+struct fake_service {
+    struct net_addr vip; /* without its port; family 0: none is observed */
+    size_t backends, fewest_backends;
+};
+
 struct pod_table {
     int64_t now_ns;            /* of the last call */
     const char *probe_failure; /* the message with which probe pods fail, or NULL */
     bool has_key, key_is_open; /* of encrypted volumes; a power cut closes it */
+    struct fake_service service;
     struct fake_pod pods[TABLE_PODS];
     struct fake_container containers[TABLE_CONTAINERS];
 };

@@ -1,9 +1,10 @@
-/* When a node is marked as failed and its pods are replaced, and what must cause neither. See
- * docs/operate/node-failure.md. */
+/* When a node's backends are avoided, it is marked as failed and its pods are replaced, and what
+ * must cause none of that. See docs/operate/node-failure.md. */
 #include <signal.h>
 
 #include "kube/machine_api/cluster_switch.h"
 #include "kube/machine_api/node_failure.h"
+#include "kube/machine_api/silent_nodes.h"
 #include "lib/codec/condition.h"
 #include "tests/sim/cluster/nodes.h"
 #include "tests/sim/scenarios/upgrading.h"
@@ -103,6 +104,58 @@ static void configure_members(const char *yaml)
     task_sleep(15 * SECOND);
 }
 
+/* ---- the Service `web`, which has a backend on each node ---- */
+
+static const char *routes_to(const struct machine *m, unsigned count)
+{
+    const size_t found = containers_service(m->id)->backends;
+    return unless(found == count, "%s has %zu backends, not %u", m->name, found, count);
+}
+
+/* `except` may be NULL. */
+static const char *others_route_to(const struct machine *except, unsigned count)
+{
+    EACH_NODE (m)
+        if (m != except && world_powered(m->id) && routes_to(m, count))
+            return routes_to(m, count);
+    return NULL;
+}
+
+static const char *all_backends_are_used(void)
+{
+    return others_route_to(NULL, machines_count(false));
+}
+
+/* At any moment since start_web. */
+static const char *others_have_dropped(const struct machine *except, size_t count)
+{
+    EACH_NODE (m) {
+        const size_t dropped = machines_count(false) - containers_service(m->id)->fewest_backends;
+        if (m != except && dropped != count)
+            return sim_text("%s has dropped %zu backends, not %zu", m->name, dropped, count);
+    }
+    return NULL;
+}
+
+static void start_web(void)
+{
+    struct net_addr vip;
+    EXPECT(owner_apply(CORE_API "/services/web",
+                       "{apiVersion: v1, kind: Service, metadata: {name: web}, spec: "
+                       "{selector: {app: web}, ports: [{port: 80}]}}"));
+    const char *text = field(CORE_API "/services/web", "spec.clusterIP");
+    EXPECT(unless(net_addr_parse(str_of(text), false, &vip) == 0, "%s is no address", text));
+    EACH_NODE (m)
+        containers_service(m->id)->vip = vip;
+    EXPECT(owner_apply(APPS_API "/daemonsets/web",
+                       "{apiVersion: apps/v1, kind: DaemonSet, metadata: {name: web}, spec: "
+                       "{selector: {matchLabels: {app: web}}, template: {metadata: {labels: {app: "
+                       "web}}, spec: {containers: [{name: main, image: \"app:1\"}]}}}}"));
+    WITHIN(30, all_backends_are_used());
+    EACH_NODE (m)
+        containers_service(m->id)->fewest_backends = machines_count(false);
+}
+
 /* ---- a machine loses power ---- */
 
 static const char *address_of(const struct machine *m)
@@ -125,6 +178,7 @@ static const char *ready_endpoints(void)
 static void loses_power(struct machine *m)
 {
     const char *pod = start_on("shop", m);
+    start_web();
     EXPECT(owner_apply(SERVICE,
                        "{apiVersion: v1, kind: Service, metadata: {name: shop}, spec: "
                        "{type: LoadBalancer, selector: {app: shop}, ports: [{port: 81}]}}"));
@@ -135,6 +189,7 @@ static void loses_power(struct machine *m)
     task_sleep((int64_t)sim_below(10 * SECOND));
     const int64_t since_ns = sim.now_ns;
     machine_power_off(m);
+    BETWEEN(since_ns, 2, 5, others_route_to(m, machines_count(false) - 1));
     BETWEEN(since_ns, 2, 15,
             lacks(ready_endpoints(), m->name)
                 ?: lacks(field(SERVICE, "status.loadBalancer"), address_of(m)));
@@ -148,7 +203,8 @@ static void loses_power(struct machine *m)
     EXPECT(equals(condition(pod_path(pod), "DisruptionTarget"), "True"));
     BETWEEN(since_ns, MARKED_MIN_S, 58, matches(taints_of(m), "unreachable:NoExecute"));
     machine_power_on(m);
-    WITHIN(30, machines_converged() ?: owner_is_gone(pod_path(pod)));
+    WITHIN(30, machines_converged() ?: owner_is_gone(pod_path(pod)) ?: all_backends_are_used());
+    EXPECT(others_have_dropped(m, 1));
 }
 
 static void leader_loses_power(void)
@@ -174,6 +230,19 @@ static void one_of_two_loses_power(void)
     EACH_NODE (m)
         if (m != NODE1)
             loses_power(m);
+}
+
+static void quorum_is_lost(void)
+{
+    start_web();
+    task_sleep((int64_t)sim_below(10 * SECOND));
+    machine_power_off(NODE1);
+    machine_power_off(NODE2);
+    BETWEEN(sim.now_ns, 2, 5, others_route_to(NULL, 2));
+    THROUGHOUT(120, others_route_to(NULL, 2));
+    machine_power_on(NODE1);
+    machine_power_on(NODE2);
+    WITHIN(60, machines_converged() ?: all_backends_are_used());
 }
 
 /* ---- pods that wait ---- */
@@ -334,8 +403,7 @@ static void settings(void)
 
 /* ---- faults that must change nothing ---- */
 
-/* No node has been marked, so no endpoint was withdrawn either. */
-static void expect_harmless(void (*fault)(void))
+static void expect_pods_stay(void (*fault)(void))
 {
     start_on_each();
     const int marks = count_events("NodeNotReady");
@@ -344,6 +412,13 @@ static void expect_harmless(void (*fault)(void))
     EXPECT(equals_number(count_events("NodeNotReady"), marks) ?: none_is_evicted());
     EACH_NODE (m)
         EXPECT(is_on(m->name, m) ?: deployment_has_ready(m->name, 1));
+}
+
+static void expect_harmless(void (*fault)(void))
+{
+    start_web();
+    expect_pods_stay(fault);
+    EXPECT(others_have_dropped(NULL, 0));
 }
 
 static void restart_processes(void)
@@ -393,9 +468,9 @@ static void overload(void)
 
 static void lose_packets(void)
 {
-    world_lossy(true);
-    task_sleep(120 * SECOND);
-    world_lossy(false);
+    world_packet_loss(10);
+    task_sleep(300 * SECOND);
+    world_packet_loss(0);
 }
 
 static void step_clocks(void)
@@ -453,13 +528,42 @@ HARMLESS(stall)
 HARMLESS(overload)
 HARMLESS(lose_packets)
 HARMLESS(step_clocks)
-HARMLESS(mislead_one_witness)
-HARMLESS(mislead_two_witnesses)
+
+static void one_witness(void)
+{
+    expect_pods_stay(mislead_one_witness);
+}
+
+static void wrong_witnesses(void)
+{
+    expect_pods_stay(mislead_two_witnesses);
+}
+
+/* The only witness lies while the other kubelet hangs. It would get that node's pods. */
+static void false_report(void)
+{
+    struct machine *liar = NULL;
+    nodes_add(false);
+    EACH_NODE (m)
+        liar = m == NODE1 ? liar : m;
+    start_on("shop", NODE1);
+    EACH_NODE (m)
+        world_hold(process_of(m, "node"));
+    for (int second = 0; second < MARKED_MIN_S - 1; second++, task_sleep(SECOND)) {
+        EXPECT(owner_patch(lease_path(liar),
+                           sim_text("{\"metadata\":{\"annotations\":{\"" SILENT_NODES_ANNOTATION
+                                    "\":\"node1\"}},\"spec\":{\"renewTime\":"
+                                    "\"2030-01-01T00:00:%02d.000000Z\"}}",
+                                    second)));
+        EXPECT(machine_is_ready(NODE1));
+    }
+}
 
 /* Only the drain moves pods, also if the machine is slow to boot. */
 static void upgrade(void)
 {
     upgrading_begin(1);
+    start_web();
     start_on_each();
     upgrading_create("it", NEW_RELEASE, ONLY_WORKERS);
     WITHIN(STAGING_S + NODE_S, unless(!world_running(WORKER->service), "it does not reboot"));
@@ -470,6 +574,8 @@ static void upgrade(void)
     EXPECT(equals_number(count_events("EarlyEviction"), 0));
     EACH_MEMBER (m)
         EXPECT(is_on(m->name, m));
+    WITHIN(15, all_backends_are_used());
+    EXPECT(others_have_dropped(WORKER, 1));
 }
 
 /* ---- faults that must cause no storm ---- */
@@ -478,14 +584,15 @@ static void upgrade(void)
 static void one_way_partition(void)
 {
     struct machine *deaf = current_leader();
+    start_web();
     start_on_each();
     EACH_NODE (m)
         world_cut(m->id, deaf->id, m != deaf);
     task_sleep(90 * SECOND);
     EACH_NODE (m)
         world_cut(m->id, deaf->id, false);
-    WITHIN(60, machines_converged());
-    EXPECT(equals_number(count_events("EarlyEviction"), 1));
+    WITHIN(60, machines_converged() ?: all_backends_are_used());
+    EXPECT(equals_number(count_events("EarlyEviction"), 1) ?: others_have_dropped(deaf, 1));
     EACH_NODE (m)
         if (m != deaf)
             EXPECT(is_on(m->name, m) ?: lacks(events_of(m->name), "NodeNotReady"));
@@ -513,13 +620,15 @@ static void flap(int down_s)
     task_sleep(down_s * SECOND);
     isolate(WORKER, false);
     task_sleep(3 * SECOND);
-    WITHIN(40, machines_converged());
+    WITHIN(40, machines_converged() ?: all_backends_are_used());
+    EXPECT(others_have_dropped(WORKER, 1));
 }
 
 static void flapping_link(void)
 {
+    start_web();
     start_on("shop", WORKER);
-    for (int down_s = 4; down_s <= 24; down_s += 5) {
+    for (int down_s = 5; down_s <= 23; down_s += 6) {
         flap(down_s);
         WITHIN(10, deployment_has_ready("shop", 1));
     }
@@ -536,14 +645,18 @@ static void flapping_link(void)
 /* The Leases of those that return last still name the first that went. */
 static void site_power_cut(void)
 {
+    start_web();
     start_on_each();
     machine_power_off(WORKER);
     WITHIN(10, reports(NODE2, WORKER) ?: reports(NODE3, WORKER));
     EACH_MEMBER (m)
         machine_power_off(m);
+    unsigned running = 0;
     EACH_NODE (m) {
         task_sleep(120 * SECOND);
         machine_power_on(m);
+        if (++running > 1) /* there is a quorum */
+            WITHIN(30, others_route_to(NULL, running));
     }
     WITHIN(30, machines_converged());
     EACH_NODE (m)
@@ -568,6 +681,7 @@ static void two_nodes_take_turns(void)
     BETWEEN(sim.now_ns, 8, 32, equals_number(count_events("EarlyEviction"), 2));
 }
 
+/* The last ones to return are a minority, but are as likely to come back as the first. */
 static void most_nodes_fail(void)
 {
     add_two_workers();
@@ -575,7 +689,12 @@ static void most_nodes_fail(void)
     EACH_NODE (m)
         if (!m->control)
             machine_power_off(m);
-    task_sleep(120 * SECOND);
+    EACH_NODE (m)
+        if (!world_powered(m->id)) {
+            task_sleep(75 * SECOND);
+            machine_power_on(m);
+        }
+    WITHIN(30, machines_converged());
     EXPECT(equals_number(count_events("EarlyEviction"), 0));
     EXPECT(matches(events_of(WORKER3->name), "EarlyEvictionSkipped [^\n]*more than half"));
 }
@@ -585,6 +704,7 @@ const struct scenario node_failure_scenarios[] = {
     {"node-failure/follower", FOUR_NODES, follower_loses_power},
     {"node-failure/worker", FOUR_NODES, worker_loses_power},
     {"node-failure/one-of-two", ONE_NODE, one_of_two_loses_power},
+    {"node-failure/no-quorum", FOUR_NODES, quorum_is_lost},
     {"node-failure/pods-wait", FOUR_NODES, pods_wait},
     {"node-failure/room-for-one", FOUR_NODES, room_for_one},
     {"node-failure/offline-restart", FOUR_NODES, offline_restart},
@@ -597,8 +717,9 @@ const struct scenario node_failure_scenarios[] = {
     {"node-failure/overload", FOUR_NODES, overload_harmless},
     {"node-failure/packet-loss", FOUR_NODES, lose_packets_harmless},
     {"node-failure/clock-steps", FOUR_NODES, step_clocks_harmless},
-    {"node-failure/one-witness", FOUR_NODES, mislead_one_witness_harmless},
-    {"node-failure/wrong-witnesses", FOUR_NODES, mislead_two_witnesses_harmless},
+    {"node-failure/one-witness", FOUR_NODES, one_witness},
+    {"node-failure/wrong-witnesses", FOUR_NODES, wrong_witnesses},
+    {"node-failure/false-report", ONE_NODE, false_report},
     {"node-failure/upgrade", FOUR_NODES, upgrade},
     {"node-failure/one-way-partition", FOUR_NODES, one_way_partition},
     {"node-failure/brief-outage", FOUR_NODES, brief_outage},

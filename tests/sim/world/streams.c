@@ -12,6 +12,8 @@ enum { FD_FIRST = 1 << 20, FDS = 4096 };
 #define MS 1000000ll
 #define GRID (MS / 5) /* as sim.h has it */
 #define KEEPALIVE (30 * 1000 * MS)
+#define DATA_TIMEOUT (200 * MS)
+#define SYN_TIMEOUT (1000 * MS)
 #define NEVER INT64_MAX
 
 struct segment {
@@ -50,6 +52,7 @@ struct streams {
     const int64_t *now_ns;
     struct prng prng;
     int64_t delay_ns;
+    unsigned loss_percent;
     struct host hosts[STREAMS_HOSTS];
     struct end *fds[FDS];
     bool cut[STREAMS_HOSTS][STREAMS_HOSTS], lossy;
@@ -63,15 +66,25 @@ static int64_t draw(struct streams *s, int64_t within_ns)
     return GRID * (int64_t)(1 + prng_below(&s->prng, (uint64_t)(within_ns / GRID)));
 }
 
+/* Each loss costs a retransmission timeout, which doubles. */
+static int64_t retransmissions_ns(struct streams *s, int64_t timeout_ns)
+{
+    int64_t ns = 0;
+    while (s->loss_percent && prng_below(&s->prng, 100) < s->loss_percent)
+        ns = 2 * ns + timeout_ns;
+    return ns;
+}
+
 /* When something sent now arrives. */
-static int64_t arrival(struct streams *s, int from, int to)
+static int64_t arrival(struct streams *s, int from, int to, int64_t timeout_ns)
 {
     if (s->cut[from][to] || s->hosts[to].off)
         return NEVER;
     if (from == to)
         return *s->now_ns + GRID;
     bool again = s->lossy && prng_below(&s->prng, 40) == 0;
-    return *s->now_ns + s->delay_ns + draw(s, again ? 1500 * MS : s->lossy ? 60 * MS : 2 * MS);
+    int64_t delay_ns = s->delay_ns + retransmissions_ns(s, timeout_ns);
+    return *s->now_ns + delay_ns + draw(s, again ? 1500 * MS : s->lossy ? 60 * MS : 2 * MS);
 }
 
 static void wake(struct streams *s, int host, int64_t at_ns)
@@ -127,7 +140,7 @@ static void push(struct streams *s, struct end *e, const char *p, size_t n)
 {
     struct segment *g = malloc(sizeof *g + n);
     assert(g);
-    *g = (struct segment){.due_ns = arrival(s, e->other_host, e->host), .size = n};
+    *g = (struct segment){.due_ns = arrival(s, e->other_host, e->host, DATA_TIMEOUT), .size = n};
     if (n)
         memcpy(g->bytes, p, n);
     if (e->last && g->due_ns < e->last->due_ns)
@@ -199,7 +212,8 @@ static int net_connect(void *ctx, const struct net_addr *to, int *ret_fd)
     LIST_EACH(l, &s->hosts[target].ends, link)
         if (l->state == LISTENS && l->port == to->port)
             listener = l;
-    int64_t there_ns = arrival(s, h->number, target), back_ns = arrival(s, target, h->number);
+    int64_t there_ns = arrival(s, h->number, target, SYN_TIMEOUT);
+    int64_t back_ns = arrival(s, target, h->number, SYN_TIMEOUT);
     e->ready_ns = there_ns > back_ns ? there_ns : back_ns;
     e->refused = !listener;
     if (listener) {
@@ -267,7 +281,7 @@ static ssize_t net_write(void *ctx, int fd, const void *p, size_t n)
     if (is_reset(s, e))
         return -E_CLOSED;
     if (!e->other) { /* it goes there, and what comes back is a reset, if anything */
-        int64_t back_ns = arrival(s, h->number, e->other_host);
+        int64_t back_ns = arrival(s, h->number, e->other_host, DATA_TIMEOUT);
         reset(s, e, back_ns == NEVER ? *s->now_ns + KEEPALIVE : back_ns);
         return (ssize_t)n;
     }
@@ -308,7 +322,7 @@ static void net_close(void *ctx, int fd)
     } else if (o) {
         o->other = NULL;
         if (e->first && e->first->size) /* unread: a reset says that it is lost */
-            reset(s, o, arrival(s, h->number, o->host));
+            reset(s, o, arrival(s, h->number, o->host, DATA_TIMEOUT));
         else
             push(s, o, NULL, 0);
     }
@@ -471,6 +485,11 @@ void streams_delay(struct streams *s, int64_t one_way_ns)
 void streams_lossy(struct streams *s, bool lossy)
 {
     s->lossy = lossy;
+}
+
+void streams_lose(struct streams *s, unsigned percent)
+{
+    s->loss_percent = percent;
 }
 
 void streams_power(struct streams *s, int host, bool on)

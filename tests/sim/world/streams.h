@@ -43,6 +43,7 @@ unsigned streams_events(struct streams *s, int host, int fd, void *owner, int64_
 void streams_cut(struct streams *s, int from, int to, bool cut);
 void streams_delay(struct streams *s, int64_t one_way_ns); /* added between any two hosts */
 void streams_lossy(struct streams *s, bool lossy);
+void streams_lose(struct streams *s, unsigned percent); /* of the packets between any two hosts */
 /* A host without connections gets the address 10.0.0.octet. */
 void streams_move(struct streams *s, int host, uint8_t octet);
 /* The power goes, before the processes there are taken down: nobody is told. Or it is back. */

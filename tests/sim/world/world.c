@@ -156,6 +156,11 @@ void world_lossy(bool lossy)
     streams_lossy(kernel.streams, lossy);
 }
 
+void world_packet_loss(unsigned percent)
+{
+    streams_lose(kernel.streams, percent);
+}
+
 void world_latency(int64_t one_way_ns)
 {
     streams_delay(kernel.streams, one_way_ns);

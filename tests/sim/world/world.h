@@ -103,6 +103,7 @@ bool world_powered(int machine);
 void world_stall(int machine, bool stalled);  /* none of its processes runs */
 void world_stall_loop(int pid, bool stalled); /* only the main thread; ignores a dead one */
 void world_lossy(bool lossy); /* TCP retransmits often, and half of all datagrams are lost */
+void world_packet_loss(unsigned percent);           /* of TCP, between any two machines */
 void world_latency(int64_t one_way_ns);             /* added to TCP between any two machines */
 void world_cut(int from, int to, bool cut);         /* one direction */
 void world_disk_full(int machine, bool full);       /* another program takes all that is free now */

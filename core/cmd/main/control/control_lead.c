@@ -235,6 +235,7 @@ static int start_clients(struct control_lead *l, struct err *err)
     o.warn = set_warning;
     o.try_moves = try_moves;
     o.settings = l->o.env->settings;
+    o.node_name = l->o.env->start.node_name;
     o.replicas = l->o.peers ? &l->replicas : NULL;
     crypto_random(&o.seed, sizeof o.seed);
     if ((rc = ctl_new(&o, &l->ctl, err)) < 0)

@@ -36,6 +36,7 @@ struct health { /* of one node, as observed */
     bool ready, reconciled;
     bool fell; /* it was ready, and no event has said yet that it is not */
     int64_t explained_ms; /* when its pods were last told why they are not evicted early */
+    int64_t mass_failure_ms; /* when its early eviction was last due while most nodes were not ready */
     int64_t evicted_ms;   /* of its last early eviction */
     uint64_t evicted_kubelet; /* kubelet_of at that time */
 };
@@ -240,14 +241,15 @@ static int64_t until_late(const struct lifecycle *l, const struct health *h)
     return left > 0 ? left : 0;
 }
 
-/* For how long enough other nodes have reported it as silent. Negative: they do not. */
+/* For how long enough other nodes have reported it as silent. Negative: they do not. This machine
+ * runs, whatever they say: in a cluster of two, a worker would otherwise decide on it alone. */
 static int64_t reported_ms(const struct lifecycle *l, const struct json *node)
 {
+    const char *name = json_path_cstr(node, "metadata.name");
     const unsigned needed = cache_count(l->nodes) > 2 ? 2 : 1;
-    if (!node_allows_fast_failover(node))
+    if (!node_allows_fast_failover(node) || cstr_eq(name, l->unit.ctl->node_name))
         return -1;
-    return node_witnesses_agreed_ms(&l->witnesses, json_path_cstr(node, "metadata.name"), needed,
-                                    l->unresponsive_grace_ms, now_ms(l));
+    return node_witnesses_agreed_ms(&l->witnesses, name, needed, l->unresponsive_grace_ms, now_ms(l));
 }
 
 /* A node that has said that it is not ready, as before a reboot, is not. */
@@ -334,17 +336,21 @@ static void mark_pods(struct lifecycle *l, struct arena *a, struct plan *p, cons
 
 /* ---- early evictions ---- */
 
-/* Late nodes count too: when many fail at once, some have no witness left, and are still Ready. */
-static bool most_nodes_fail(const struct lifecycle *l)
+/* Late nodes count too: when many fail at once, some have no witness left, and are still Ready. If
+ * most were not ready, that holds until this node is back: after a power cut, it may only boot last. */
+static bool is_part_of_mass_failure(const struct lifecycle *l, struct health *node)
 {
     struct map_iter it;
     void *value;
-    size_t failing = 0;
+    size_t not_ready = 0, late = 0;
     for (map_iter_init(&l->health, &it); map_iter_next(&l->health, &it, NULL, &value);) {
         const struct health *h = value;
-        failing += !h->ready || !until_late(l, h);
+        not_ready += !h->ready;
+        late += h->ready && !until_late(l, h);
     }
-    return 2 * failing > l->health.count;
+    if (2 * not_ready > l->health.count)
+        node->mass_failure_ms = now_ms(l);
+    return node->mass_failure_ms > node->heard_ms || 2 * (not_ready + late) > l->health.count;
 }
 
 /* Differs for each start of the node's kubelet. */
@@ -384,10 +390,10 @@ static int evict_early(struct lifecycle *l, struct arena *a, struct plan *p, con
     const uint64_t kubelet = kubelet_of(l, a, name);
     const bool explain = h->explained_ms <= h->heard_ms, flapping = is_flapping(l, h, kubelet);
     h->explained_ms = now_ms(l);
-    if (flapping || most_nodes_fail(l)) {
+    if (flapping || is_part_of_mass_failure(l, h)) {
         if (explain)
             report_withheld(p, node, flapping ? "it has come back from an early eviction without a restart"
-                                              : "more than half of the nodes are failing");
+                                              : "more than half of the nodes have failed");
         return 0;
     }
     int rc = early_eviction_select(&l->early, p, name, explain, &pods);

@@ -134,6 +134,11 @@ long containers_call(int machine, int operation, void *argument)
     return (long)containers_table(machine);
 }
 
+struct fake_service *containers_service(int machine)
+{
+    return &tables[machine].service;
+}
+
 void containers_crash(struct fake_container *c)
 {
     exit_after(c, 0, 1);
@@ -152,6 +157,7 @@ void containers_open_key(int machine)
 void containers_power_off(int machine)
 {
     tables[machine].key_is_open = false;
+    tables[machine].service.backends = 0;
     for (struct fake_container *c = NULL; (c = containers_next(machine, c));)
         exit_after(c, 0, STATUS_KILLED);
     for (int i = 0; i < TABLE_PODS; i++)

@@ -21,6 +21,7 @@ long containers_call(int machine, int operation, void *argument); /* for world_o
  * probes fail, raise its ready_ns. */
 struct fake_container *containers_next(int machine, const struct fake_container *previous);
 const struct pod_table *containers_table(int machine);
+struct fake_service *containers_service(int machine);
 
 /* Probe pods that are created from now on fail to look up the API, with this message; NULL: they
  * pass again. */

@@ -227,6 +227,25 @@ static void a_peer_that_moves_or_is_deleted_is_not_silent_any_more(void **state)
     assert_string_equal(reported(), "absent");
 }
 
+/* It may have moved to another machine, or have been another node's all along. */
+static void a_further_address_of_a_silent_peer_is_not_avoided(void **state)
+{
+    static const char *const addresses[] = {"192.168.2.1", "fd00::1", "192.168.2.2", "fd00::2"};
+    struct net_addr addr;
+    (void)state;
+    add_peers(1);
+    api_replace(&w, &a, "nodes", "", "p001", "\"192.168.2.1\"}",
+                "\"192.168.2.1\"},{\"type\":\"InternalIP\",\"address\":\"192.168.2.2\"},"
+                "{\"type\":\"InternalIP\",\"address\":\"fd00::1\"},"
+                "{\"type\":\"InternalIP\",\"address\":\"fd00::2\"}");
+    net.hosts[1].off = true;
+    world_run(&w, DETECT_MS);
+    for (size_t i = 0; i < 4; i++) {
+        assert_int_equal(net_addr_parse(str_of(addresses[i]), false, &addr), 0);
+        assert_int_equal(silent_nodes_have_endpoint(node_silent_nodes(w.node), NULL, &addr), i < 2);
+    }
+}
+
 static void a_node_behind_nat_neither_probes_nor_is_probed(void **state)
 {
     (void)state;
@@ -317,6 +336,7 @@ int main(void)
         TEST(a_peer_whose_pods_respond_is_not_silent),
         TEST(a_peer_that_has_never_responded_is_not_silent_and_gets_few_probes),
         TEST(a_peer_that_moves_or_is_deleted_is_not_silent_any_more),
+        TEST(a_further_address_of_a_silent_peer_is_not_avoided),
         TEST(a_node_behind_nat_neither_probes_nor_is_probed),
         TEST(after_a_restart_a_checked_peer_is_avoided_but_not_reported),
         TEST(an_idle_node_renews_no_more_often_and_a_hung_renewal_delays_no_report),
