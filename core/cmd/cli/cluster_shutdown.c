@@ -2,6 +2,7 @@
 #include "cmd/cli/cluster_shutdown.h"
 
 #include "kube/machine_api/machine_power.h"
+#include "lib/codec/json_list_index.h"
 
 enum { FAILOVER_MS = 20 * 1000 };
 
@@ -61,6 +62,19 @@ static void show(struct session *s, const struct json *nodes)
                         json_path_cstr(n, "message"));
 }
 
+/* Without the nodes that got no request now: what they show is of an earlier one. */
+static const struct json *taking_part(struct arena *a, const struct wait *w,
+                                      const struct json *nodes)
+{
+    CLEANUP_JSON_LIST_INDEX struct json_list_index requested =
+        json_list_index_of(w->requested, "name");
+    struct json *kept = json_new(a, JSON_ARRAY);
+    for (const struct json *n = json_first(nodes); n; n = n->next)
+        if (!has_phase(json_list_index_get(&requested, json_path_str(n, "name")), "Skipped"))
+            json_append(a, kept, json_clone(a, n));
+    return kept;
+}
+
 /* Machines cannot report that they are off, and the API goes down with them. */
 static int check(struct session *s, void *ctx, struct err *err)
 {
@@ -76,7 +90,7 @@ static int check(struct session *s, void *ctx, struct err *err)
                        "which machines are still on");
     if (rc < 0)
         return 1;
-    const struct json *nodes = json_path(shutdown, "status.nodes");
+    const struct json *nodes = taking_part(s->arena, w, json_path(shutdown, "status.nodes"));
     const char *failed = names_in(s->arena, nodes, "Failed");
     w->api_seen_ms = loop_now_ms(s->loop);
     w->all_taken = !names_in(s->arena, nodes, "Pending")[0];
@@ -106,7 +120,7 @@ static int run(struct session *s, const struct cluster_shutdown_flags *f, int64_
         return s->sent && !s->status ? err_wrap(err, rc, "the request may have been accepted") : rc;
     w.api_seen_ms = loop_now_ms(s->loop);
     if (!f->no_wait && (rc = session_wait(s, f->timeout_ms, check, &w, err)) < 0)
-        return rc;
+        return err_wrap(err, rc, "the shutdown goes on, but cannot be followed");
     const char *skipped = names_in(s->arena, w.requested, "Skipped");
     if (f->no_wait)
         terminal_line(stdout, "The appliances power off within %lld seconds.",

@@ -23,7 +23,7 @@ struct power {
     const char *node_path, *machine_path;
     const char *node_uid, *boot_id; /* before the request */
     const char *request;            /* "": it was passed to the node without quorum */
-    bool repeated;
+    bool poll_failed;
     bool control_plane;
     bool begun;    /* the node has taken the request */
     bool api_lost; /* so the outcome cannot be observed */
@@ -107,10 +107,13 @@ static int check_shut_down(struct session *s, void *ctx, struct err *err)
     struct power *p = ctx;
     struct json *machine = NULL;
     const int rc = follow_request(s, p, &machine, err);
-    if (rc < 0 && s->status == 503 && !p->repeated) { /* quorum was lost before the node took it */
+    /* After any gap in the responses, the node may have booted again. */
+    const bool is_same_boot =
+        !p->poll_failed && loop_now_ms(s->loop) - p->api_seen_ms < FAILOVER_MS;
+    p->poll_failed |= rc < 0;
+    if (rc < 0 && s->status == 503 && is_same_boot) { /* quorum was lost before the node took it */
         struct power again = *p;
         struct err ignored = {0};
-        p->repeated = true;
         if (post(s, &again, "", &ignored) == 0 && !again.request[0])
             return 1;
     }

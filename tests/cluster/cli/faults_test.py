@@ -183,6 +183,15 @@ def a_reboot_is_followed_through_an_outage(api: MockAPI) -> None:
     assert api.changes()[0].json["force"] and api.changes()[0].json["keepConfiguration"]
 
 
+def a_shutdown_is_repeated_only_if_the_server_stayed_up(api: MockAPI) -> None:
+    state, lost = f"GET {MACHINE}/nodemachines/a", failure(503, "no quorum")
+    routes = power_routes("shutdown", node("a"))
+    for before, requests in ((lost, lost), 2), ((DROP, DROP, lost), 1):  # meanwhile, the node may have booted again
+        api.script({**routes, state: (*before, routes[state])})
+        api.run("shutdown", "a", "--yes")
+        assert len(api.changes()) == requests, api.changes()
+
+
 def make_release(path: Path, name: str = "localhost/keelson-release:1.3.0", arch: str = "amd64") -> Path:
     config = json.dumps({"architecture": arch, "rootfs": {}}).encode()
     index = json.dumps({"manifests": [{"annotations": {"org.opencontainers.image.ref.name": name}}]}).encode()
@@ -341,6 +350,7 @@ if __name__ == "__main__":
     with tempfile.TemporaryDirectory(prefix="keelson-operations-") as scratch:
         sys.exit(steps.run([health_has_a_meaningful_exit_status, text_from_the_cluster_is_escaped, log_options_reach_the_node,
                             a_broken_download_replaces_nothing, destructive_commands_confirm, a_reboot_is_followed_through_an_outage,
+                            a_shutdown_is_repeated_only_if_the_server_stayed_up,
                             a_release_file_is_uploaded_and_followed, a_registry_release_takes_the_flags,
                             a_bad_upgrade_changes_nothing, an_upgrade_is_paused_and_rolled_back, an_upgrade_is_cancelled,
                             affected_objects_are_reported_before_the_confirmation,
