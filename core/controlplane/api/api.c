@@ -528,6 +528,12 @@ static void dispatch_current(struct api_request *r)
         fail_no_route(r);
 }
 
+static void dispatch_without_quorum(struct api_request *r)
+{
+    if (!power_refuses_caller(r))
+        dispatch_current(r);
+}
+
 static void on_current(void *ctx, int rc)
 {
     struct api_request *r = ctx;
@@ -539,7 +545,7 @@ static void on_current(void *ctx, int rc)
     if (r->ended)
         write_done(r);
     else if (rc < 0 && power_takes_without_quorum(r, rc))
-        dispatch_current(r);
+        dispatch_without_quorum(r);
     else if (rc == -E_UNAVAILABLE)
         quorum_fail(r);
     else if (rc < 0) /* nothing was done yet */
@@ -562,10 +568,12 @@ static void on_caught_up(void *ctx, int rc)
     if (!r->on_caught_up)
         return;
     request_enter(r);
-    if (!r->ended && rc < 0 && awaits_replay(r))
-        quorum_fail(r);
-    else if (!r->ended) /* without a quorum, what this replica has must do */
+    if (!r->ended && rc < 0 && awaits_replay(r)) {
+        if (!power_takes_without_quorum(r, rc) || !power_refuses_caller(r))
+            quorum_fail(r);
+    } else if (!r->ended) { /* without a quorum, what this replica has must do */
         r->on_caught_up(r);
+    }
     request_leave(r);
 }
 

@@ -163,7 +163,10 @@ void request_gone(struct api_request *r)
 
 void api_request_cancel(struct api_request *r)
 {
-    request_gone(r);
+    if (r->outlasts_caller && !r->ended)
+        r->ops = &no_client;
+    else
+        request_gone(r);
 }
 
 void api_request_drained(struct api_request *r)

@@ -104,6 +104,7 @@ struct api_request {
     void *ctx;
     unsigned entered;
     bool ended, in_store, head_sent, needs_leader;
+    bool outlasts_caller; /* api_request_cancel only discards its response */
     bool guarded; /* it has ended, but is kept while its caller relays the stream */
     struct arena arena; /* for the request's life */
     struct arena work;  /* of one attempt */

@@ -227,6 +227,29 @@ def recorded(h: Cluster) -> None:
     h.advance("worker", "Completed")
 
 
+def without_quorum(h: Cluster) -> None:
+    """After a restart, a member has only its last snapshot, whose bindings may have been deleted since."""
+    jane = user("jane", "operators")
+    h.kill("node2")
+    h.kill("node3")
+    until(lambda: h.power("node1", "shutdown?dryRun=All", jane), lambda said: "goes directly to the node" in said)
+    rejected(h.power("node1", "shutdown?dryRun=All", user("viewer")), "Forbidden")
+    rejected(h.power("node4", "reboot", jane), "is a Linux host")
+    until(lambda: [e for e in map(json.loads, h.api().text("/logs/audit.log").splitlines())
+                   if "machine.keelson.dev/without-quorum" in e.get("annotations", {})],
+          lambda found: [(e["impersonatedUser"]["username"], e["objectRef"]["name"]) for e in found] == [("jane", "node4")])
+    h.kill("node1")
+    h.start("node1", wait=False)
+    until(lambda: h.power("node1", "shutdown?dryRun=All"), lambda said: "goes directly to the node" in said)
+    for who in jane, user("jane", "system:masters"):
+        rejected(h.power("node1", "shutdown?dryRun=All", who), "administrator's client certificate")
+    for name in "node2", "node3":
+        h.start(name, wait=False)
+    for name in h.controls:
+        h.wait_ready(name)
+    until(lambda: [m["status"].get("connected") for m in h.get("members")["items"]], all)
+
+
 def admission(h: Cluster) -> None:
     group = "admissionregistration.k8s.io/v1"
     rule = {"apiGroups": ["machine.keelson.dev"], "apiVersions": ["*"], "operations": ["CREATE"], "resources": ["nodemachines/reset"]}
@@ -349,6 +372,7 @@ if __name__ == "__main__":
         ("each request has its own permission, and update grants none", user_permissions),
         ("bad requests are refused with the reason", bad_requests),
         ("a request leaves an event and an audit record that name its user", recorded),
+        ("without quorum a shutdown is authorized and audited, and after a restart only for administrators", without_quorum),
         ("admission policies see the request", admission),
         ("an upgrading member holds the lock until its NodeMachine is deleted", lock_is_held),
         ("neither a node's status nor a write of the Lease takes the lock", lock_cannot_be_claimed),

@@ -4,7 +4,7 @@
  * the protocol.
  *
  * A large cluster takes several transactions. The control plane nodes are in the last, so they keep
- * running if the request is interrupted. Repeating it adds what is missing.
+ * running if this server or its quorum fails meanwhile. Repeating it adds what is missing.
  */
 #include "controlplane/api/admission/webhook/webhook.h"
 #include "controlplane/api/audit/audit.h"
@@ -255,6 +255,7 @@ static void submit(struct shutdown *s)
         }
         if (w->op_count) {
             s->r->state = s;
+            s->r->outlasts_caller = true; /* whose own pod may be stopped by this batch */
             request_txn(s->r, w->compares, w->compare_count, w->ops, w->op_count, stored);
             return;
         }

@@ -5,6 +5,7 @@
 
 #include "controlplane/api/admission/webhook/webhook.h"
 #include "controlplane/api/audit/audit.h"
+#include "controlplane/api/auth/revocations.h"
 #include "controlplane/api/machine/lock.h"
 #include "controlplane/api/machine/machine.h"
 #include "controlplane/api/reply.h"
@@ -297,7 +298,7 @@ static void respond(const struct power *p)
         reply_tree(r, 201, status);
 }
 
-/* After a restart, this replica may lack even its own Node until there is a leader. */
+/* Until there is a leader, this replica may lack even its own Node, or have a former address. */
 static void pass_to_node(const struct power *p)
 {
     struct api_request *r = p->w->r;
@@ -308,8 +309,10 @@ static void pass_to_node(const struct power *p)
         refuse(p, "nodeUID is not the metadata.uid of this Node");
         return;
     }
-    if (p->node ? connect_find_kubelet(r, p->node, &to) < 0
-                : !str_is(p->w->name, r->api->node_name)) {
+    const int rc = connect_find_kubelet(r, p->node, &to);
+    if (str_is(p->w->name, r->api->node_name)) {
+        to.host = r->api->node_addr;
+    } else if (rc < 0) {
         refuse(p,
                "the datastore has no quorum, and %s has no address for such a node: check the "
                "name, or press the machine's power button",
@@ -322,6 +325,7 @@ static void pass_to_node(const struct power *p)
         return;
     }
     log_info("%s, without quorum", describe(p));
+    audit_annotate(r, MACHINE_GROUP "/without-quorum", "true");
     if (p->force)
         audit_annotate(r, MACHINE_GROUP "/force", "true");
     to.target =
@@ -338,6 +342,18 @@ bool power_takes_without_quorum(struct api_request *r, int rc)
     r->without_quorum = cstr_eq(name, "nodemachines/reboot") ||
                         cstr_eq(name, "nodemachines/shutdown") || cstr_eq(name, "clustershutdowns");
     return r->without_quorum;
+}
+
+bool power_refuses_caller(struct api_request *r)
+{
+    if (!revocations_are_replaying(r->api) || (!r->as && user_in(&r->user, "system:masters")))
+        return false;
+    fail_code(r, -E_UNAVAILABLE,
+              arena_printf(&r->arena,
+                           "%s has restarted without quorum, and cannot check permissions: use an "
+                           "administrator's client certificate, or press the power button",
+                           r->api->node_name));
+    return true;
 }
 
 static void stored(struct api_request *r, const struct store_result *result)

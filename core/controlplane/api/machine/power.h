@@ -14,6 +14,9 @@
 void power_handle(struct api_request *r);
 /* For a request whose store_read has failed with rc. True, and it is marked, if it goes on. */
 bool power_takes_without_quorum(struct api_request *r, int rc);
+/* For such a request. A member that has restarted has only its last snapshot, whose bindings may
+ * have been deleted since. Then this responds, unless the caller needs none. */
+bool power_refuses_caller(struct api_request *r);
 
 /* Shared with cluster_shutdown.c. */
 

@@ -1,6 +1,7 @@
 /* Power requests and the API server's clock, and trials. tests/cluster/machine/machine_api_test.py
  * has the rest. */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "../api_fixture.h"
@@ -79,6 +80,41 @@ static void a_forced_request_replaces_one_that_waits_for_pods(void **state)
     expect(put_status(f, request_reboot(f)), 200);
     expect(ask(f, "POST", MACHINES "/n/shutdown", force), 201);
     assert_string_equal(at(ask(f, "GET", MACHINES "/n", NULL), "spec.power.action"), "Shutdown");
+}
+
+/* It takes several transactions, and the caller's pod may be among the first that stop. */
+static void a_large_cluster_is_shut_down_without_its_caller(void **state)
+{
+    enum { NODES = 70, CONTROL_PLANE = 3 };
+    struct fixture *f = *state;
+    const struct stored_format format = store_format_port(f->node.store);
+    char path[128], body[512];
+    assert_int_equal(format.raise(format.ctx, 5), 0);
+    for (int i = 0; i < NODES; i++) {
+        snprintf(body, sizeof body,
+                 "{\"metadata\":{\"name\":\"n%02d\"},\"status\":{\"appliance\":true,"
+                 "\"bootID\":\"b\",\"version\":\"0.5.0\",\"controlPlane\":%s}}",
+                 i, i < CONTROL_PLANE ? "true" : "false");
+        snprintf(path, sizeof path, MACHINES "/n%02d/status", i);
+        expect(ask(f, "POST", MACHINES, body), 201);
+        expect(ask(f, "PUT", path, body), 200);
+        snprintf(body, sizeof body,
+                 "{\"metadata\":{\"name\":\"n%02d\"},\"status\":{\"nodeInfo\":{\"bootID\":\"b\"},"
+                 "\"conditions\":[{\"type\":\"Ready\",\"status\":\"True\"}]}}",
+                 i);
+        expect(ask(f, "POST", "/api/v1/nodes", body), 201);
+    }
+    struct answer *a = begin(f, "POST", CLUSTER_SHUTDOWNS_PATH, "{}");
+    assert_false(a->ended);
+    answer_free(a);
+    for (int i = 0; i < 3; i++) /* one for each transaction, which the store takes in order */
+        expect(ask(f, "POST", "/api/v1/namespaces", "{\"metadata\":{\"generateName\":\"n\"}}"),
+               201);
+    assert_int_equal(int_at(ask(f, "GET", CLUSTER_SHUTDOWN_PATH, NULL), "status.stopping"), NODES);
+    const int64_t worker =
+        atoll(at(ask(f, "GET", MACHINES "/n40", NULL), "metadata.resourceVersion"));
+    assert_true(atoll(at(ask(f, "GET", MACHINES "/n00", NULL), "metadata.resourceVersion")) >
+                worker);
 }
 
 static void expect_invalid(const struct answer *a, const char *part)
@@ -229,6 +265,7 @@ int main(void)
         TEST(a_request_that_is_accepted_late_has_expired),
         TEST(a_request_that_is_accepted_in_time_does_not_expire),
         TEST(a_forced_request_replaces_one_that_waits_for_pods),
+        TEST(a_large_cluster_is_shut_down_without_its_caller),
         TEST(a_typed_trial_is_stored_only_once_no_member_can_roll_back),
         TEST(an_update_by_a_client_that_knows_no_trial_keeps_it),
         TEST(the_annotations_of_a_trial_take_its_permission),
