@@ -169,7 +169,7 @@ def samples(api: Api) -> dict[str, Object]:
     for version in ["v1", *(v["groupVersion"] for group in api.call("GET", "/apis")["groups"] for v in group["versions"])]:
         for resource in api.call("GET", "/api/v1" if version == "v1" else f"/apis/{version}")["resources"]:
             kind = resource["kind"]
-            if "create" in resource["verbs"] and "/" not in resource["name"]:
+            if "create" in resource["verbs"] and "/" not in resource["name"] and kind != "ClusterShutdown":  # refused without an appliance
                 item = thing(version, kind, "it" if "get" in resource["verbs"] else "", **known.get(f"{version}/{resource['name']}", {}))
                 found[f"{kind}@{version}" if found.get(kind) else kind] = merged(item, SAMPLES.get(kind, {}))
     return found
