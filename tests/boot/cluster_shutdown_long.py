@@ -81,7 +81,7 @@ class Site(cluster.Cluster):
         cluster.retry(lambda: expect(not any(map(self.is_running, nodes)), "a machine is still on"), WAIT_S)
 
 
-def the_cluster_runs_a_bare_pod_and_a_job(s: Site) -> None:
+def the_cluster_runs_a_bare_pod_and_jobs(s: Site) -> None:
     s.tool("up", "--memory", str(s.memory), "--timeout", "300", *s.options)
     until(lambda: sorted(m["status"]["role"] for m in s.items("members")), lambda roles: roles == ["Leader", "Voter", "Voter"], WAIT_S)
     until(lambda: [m["status"]["bootID"] for m in s.items("nodemachines")], lambda boots: len(boots) == 3, WAIT_S)
@@ -91,7 +91,10 @@ def the_cluster_runs_a_bare_pod_and_a_job(s: Site) -> None:
     s.k("create", "--validate=false", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": "List", "items": [
         {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "bare"}, "spec": {**spec, "nodeName": "node2"}},
         {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "report"},
-         "spec": {"backoffLimit": 0, "template": {"spec": {**spec, "nodeName": "node3"}}}}]}))
+         "spec": {"backoffLimit": 0, "template": {"spec": {**spec, "nodeName": "node3"}}}},
+        {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "retried"},
+         "spec": {"backoffLimit": 0, "template": {"spec": {**spec, "restartPolicy": "OnFailure", "initContainers": [
+             {"name": "first", "image": IMAGE, "command": ["sleep", "0"]}]}}}}]}))
 
 
 def the_monitor_reads_the_ups_with_least_rights(s: Site) -> None:
@@ -99,7 +102,7 @@ def the_monitor_reads_the_ups_with_least_rights(s: Site) -> None:
     s.k("label", "namespace", "ups", "pod-security.kubernetes.io/enforce=restricted")
     s.terminal.run(PAGE, "Run the server")
     s.terminal.run(PAGE, "Shut down on a low battery")
-    s.pods = until(s.ready_pods, lambda pods: len(pods) == 4, WAIT_S)
+    s.pods = until(s.ready_pods, lambda pods: len(pods) == 5, WAIT_S)
 
 
 def a_battery_that_is_not_low_changes_nothing(s: Site) -> None:
@@ -120,11 +123,12 @@ def the_same_pods_return(s: Site) -> None:
     for node in reversed(s.nodes):
         s.start(node, wait=False)
     until(lambda: [m["status"]["power"]["phase"] for m in s.items("nodemachines")], lambda phases: phases == ["Completed"] * 3, WAIT_S)
-    for pod in "bare", "job/report":
-        until(lambda: s.k("exec", pod, "--", "cat", "/state/log").split(),
+    for pod in "bare", "job/report", "job/retried":
+        until(lambda: s.k("exec", pod, "-c", "main", "--", "cat", "/state/log").split(),
               lambda log: log == ["started", "stopped"] * s.shutdowns + ["started"], WAIT_S)
     until(s.ready_pods, lambda pods: pods == s.pods, WAIT_S)
     same(len(s.items("pods", "-A")), len(s.pods))
+    until(lambda: [(j["status"]["ready"], j["status"].get("conditions")) for j in s.items("jobs")], lambda jobs: jobs == [(1, None)] * 2, WAIT_S)
     until(lambda: [n["spec"].get("taints") for n in s.items("nodes")], lambda taints: not any(taints), WAIT_S)
 
 
@@ -152,7 +156,7 @@ if __name__ == "__main__":
         site = Site(Path(directory))
         try:
             passed = all(steps.run([step], site) == 0 for step in (
-                the_cluster_runs_a_bare_pod_and_a_job, the_monitor_reads_the_ups_with_least_rights,
+                the_cluster_runs_a_bare_pod_and_jobs, the_monitor_reads_the_ups_with_least_rights,
                 a_battery_that_is_not_low_changes_nothing, a_low_battery_switches_all_off, the_same_pods_return,
                 the_command_switches_all_off, a_node_that_starts_alone_shuts_down, the_same_pods_return, every_block_was_run))
             if not passed:

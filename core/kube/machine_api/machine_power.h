@@ -22,6 +22,10 @@
 #define CLUSTER_SHUTDOWNS_PATH "/apis/machine.keelson.dev/v1alpha1/clustershutdowns"
 #define CLUSTER_SHUTDOWN_PATH  CLUSTER_SHUTDOWNS_PATH "/" CLUSTER_SHUTDOWN_NAME
 
+/* An annotation of a pod with restartPolicy OnFailure: how many restarts of its containers were
+ * caused by such shutdowns. They do not count toward a Job's backoffLimit. */
+#define POD_SHUTDOWN_RESTARTS "machine.keelson.dev/shutdown-restarts"
+
 enum {
     POWER_REQUEST_TTL_MS = 5 * 60 * 1000,
     /* Other nodes may be switched off and on meanwhile, and nothing undoes a late shutdown. */

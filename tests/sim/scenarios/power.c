@@ -120,6 +120,45 @@ static void pods_stay_bound(void)
                    : NULL);
 }
 
+static void switch_off_and_on(void)
+{
+    EXPECT(matches(shut_down_all(""), "exit 0"));
+    WITHIN(10, all_are_off());
+    switch_all_on();
+    UNTIL(machines_converged() ?: equals(power_phase(NODE1), "Completed"));
+    task_sleep(30 * SECOND);
+}
+
+/* With OnFailure, a Job counts the restarts of containers. */
+static void job_restarts(void)
+{
+    EXPECT(owner_apply(JOB,
+                       "apiVersion: batch/v1\nkind: Job\nmetadata: {name: report}\n"
+                       "spec: {backoffLimit: 0, template: {spec: {restartPolicy: OnFailure,\n"
+                       "  initContainers: [{name: first, image: \"app:1\", args: [exit=1000]}],\n"
+                       "  containers: [{name: main, image: \"app:1\"}]}}}"));
+    WITHIN(20, equals(field(JOB, "status.ready"), "1"));
+    for (int i = 0; i < 3; i++) {
+        switch_off_and_on();
+        EXPECT(equals(field(JOB, "status.ready"), "1"));
+    }
+    machine_power_off(NODE1); /* this one counts, as upstream */
+    machine_power_on(NODE1);
+    WITHIN(120, equals(field(JOB, "status.failed"), "1"));
+}
+
+/* A node that has missed one request and is unreachable gets no other, which is no failure. */
+static void unreachable_again(void)
+{
+    machine_power_off(WORKER);
+    EXPECT(matches(shut_down_all("--force"), "status 1.*node4 did not take the request"));
+    WITHIN(25, is_off(NODE1) ?: is_off(NODE2) ?: is_off(NODE3));
+    EACH_MEMBER (m)
+        slots_switch_on(m);
+    task_sleep(120 * SECOND);
+    EXPECT(matches(shut_down_all("--force"), "Not shut down: node4.*exit 0"));
+}
+
 /* The owner releases the pods of a machine that does not come back. */
 static void given_up(void)
 {
@@ -309,6 +348,8 @@ static void single_node(void)
 const struct scenario power_scenarios[] = {
     {"power/single-node", ONE_NODE, single_node},
     {"power/pods-stay-bound", FOUR_NODES, pods_stay_bound},
+    {"power/job-restarts", ONE_NODE, job_restarts},
+    {"power/unreachable-again", FOUR_NODES, unreachable_again},
     {"power/given-up", FOUR_NODES, given_up},
     {"power/deadline", FOUR_NODES, deadline},
     {"power/shorter-deadline", FOUR_NODES, shorter_deadline},

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "controlplane/controllers/batch/job.h"
+#include "kube/machine_api/machine_power.h"
 
 #define FAILURES         "batch.kubernetes.io/job-index-failure-count"
 #define IGNORED_FAILURES "batch.kubernetes.io/job-index-ignored-failure-count"
@@ -49,7 +50,8 @@ static int64_t restarts_of(const struct json *pod)
     for (size_t l = 0; l < 2 && !ctl_pod_finished(pod); l++)
         for (const struct json *c = json_first(json_path(pod, lists[l])); c; c = c->next)
             restarts += json_path_i64(c, "restartCount", 0);
-    return restarts;
+    const int64_t by_shutdowns = note(pod, POD_SHUTDOWN_RESTARTS, 0);
+    return restarts > by_shutdowns ? restarts - by_shutdowns : 0;
 }
 
 static struct owned_pod_facts judge(void *ctx, struct arena *a, struct owned_pod *m, const struct ctl_item *item)

@@ -57,6 +57,8 @@ struct container {
     struct env_files *env_files; /* only while creating */
     bool never_ran;              /* starting failed: exit code 128 */
     bool repeats; /* an init container that has succeeded, and runs again in a new sandbox */
+    uint32_t
+        resumed_attempt; /* the latest run that only a suspension has made necessary; 0: none */
     int stop_signal;
     struct container_stop stop;
     int64_t pull_at_ms;    /* in PULL_FAILED: the time of the next try */

@@ -91,10 +91,21 @@ static void started(void *ctx, const struct runtime_result *r)
     making_free(m);
 }
 
+/* Its next run makes up for a suspension. Init containers run before the one that was stopped. */
+static bool resumes(const struct container *c)
+{
+    for (size_t i = 0; c->repeats && i < c->pod->main_end; i++)
+        if (c->pod->containers[i]->now.stop_reason == STOP_SUSPEND)
+            return true;
+    return c->now.stop_reason == STOP_SUSPEND;
+}
+
 /* The instance before the last goes; its log goes with it. */
 static void install(struct container *c, const struct making *m)
 {
     struct runtime *rt = c->pod->node->runtime;
+    if (resumes(c))
+        c->resumed_attempt = m->attempt;
     if (c->now.id[0]) {
         if (c->last.id[0])
             rt->ops->container_remove(rt->self, c->last.id, ignore, NULL);

@@ -183,6 +183,7 @@ static void send(struct step *s, struct json *status, uint64_t hash)
         json_set(s->a, status, "nominatedNodeName", json_new(s->a, JSON_NULL));
     json_set_path(s->a, body, "metadata.uid", json_new_cstr(s->a, shown(p)->uid));
     json_set(s->a, body, "status", status);
+    status_put_shutdown_restarts(s, body);
     const char *path = client_path(s->a, NULL, "v1", p->namespace, "pods", p->name, "status");
     struct buf text CLEANUP_BUF = {0};
     buf_init(&text, LIMIT_BODY_BYTES);

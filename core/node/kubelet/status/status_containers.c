@@ -1,7 +1,9 @@
 /* containerStatuses: written from the containers, and read back after a restart. See status.h. */
 #include <signal.h>
 
+#include "kube/machine_api/machine_power.h"
 #include "lib/base/limits.h"
+#include "lib/codec/json_list_index.h"
 #include "lib/codec/time.h"
 #include "node/kubelet/containers/container.h"
 #include "node/kubelet/containers/spec.h"
@@ -165,6 +167,37 @@ void status_put_containers(struct step *s, struct json *status)
         json_append(s->a, json_array_at(s->a, status, list), build_one(s, p->containers[i], ended));
     }
     plugins_put_health(s, status);
+}
+
+static int64_t count_resumed(const struct step *s, const struct json *patch, const char *list)
+{
+    CLEANUP_JSON_LIST_INDEX struct json_list_index stored = json_list_index_of(json_path(s->tree, list), "name");
+    CLEANUP_JSON_LIST_INDEX struct json_list_index sent = json_list_index_of(json_path(patch, list), "name");
+    int64_t count = 0;
+    for (size_t i = 0; i < s->pod->main_end; i++) {
+        const struct container *c = s->pod->containers[i];
+        count += c->resumed_attempt &&
+                 json_path_i64(json_list_index_get(&stored, str_of(c->name)), "restartCount", 0) < c->resumed_attempt &&
+                 json_path_i64(json_list_index_get(&sent, str_of(c->name)), "restartCount", 0) >= c->resumed_attempt;
+    }
+    return count;
+}
+
+/* Both terms are taken from one version of the pod, so a stale one gives the same sum. */
+void status_put_shutdown_restarts(struct step *s, struct json *patch)
+{
+    if (s->pod->source != POD_SOURCE_API || !str_is(json_path_str(s->spec, "restartPolicy"), "OnFailure"))
+        return;
+    const int64_t added = count_resumed(s, patch, "status.initContainerStatuses") +
+                          count_resumed(s, patch, "status.containerStatuses");
+    const struct json *stored = json_get(json_path(s->tree, "metadata.annotations"), POD_SHUTDOWN_RESTARTS);
+    int64_t count;
+    if (!added)
+        return;
+    if (str_to_i64(json_str(stored), &count) < 0 || count < 0 || count > INT32_MAX)
+        count = 0;
+    json_set_cstr(s->a, json_object_at(s->a, json_object_at(s->a, patch, "metadata"), "annotations"),
+                  POD_SHUTDOWN_RESTARTS, arena_printf(s->a, "%lld", (long long)(count + added)));
 }
 
 /* ---- reading back ---- */

@@ -7,6 +7,8 @@
 /* status_pod.c, status_containers.c */
 struct json *status_build(struct step *s);
 void status_put_containers(struct step *s, struct json *status);
+/* Adds POD_SHUTDOWN_RESTARTS to a patch of the pod, if its status shows more such restarts. */
+void status_put_shutdown_restarts(struct step *s, struct json *patch);
 const char *status_phase(struct step *s);
 void status_recall_containers(struct pod *p, const struct json *status);
 
