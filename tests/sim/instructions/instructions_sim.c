@@ -185,7 +185,7 @@ static void create_objects(void)
 }
 
 static const struct operation operations[] = {
-    {"pod-life", run_pod, .times = 8, .clients = 8},
+    {"pod-life", run_pod, .times = 8, .clients = 8, .varies = true},
     {"create", create_config_map, .times = 96, .clients = CLIENTS},
     {"get", get, .times = 96, .clients = CLIENTS, .prepare = create_objects},
     {"list-item", list, .times = 1, .clients = 1, OBJECTS, create_objects},
