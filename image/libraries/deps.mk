@@ -34,7 +34,9 @@ flags_bearssl := -I$(SRC)/bearssl/src -I$(SRC)/bearssl/inc
 files_mbedtls := $(wildcard $(SRC)/mbedtls/library/*.c)
 # The CPU's instructions are detected at run time; for AES and GCM that is the default.
 mbedtls_arm64 := -DMBEDTLS_SHA256_USE_ARMV8_A_CRYPTO_IF_PRESENT -DMBEDTLS_SHA512_USE_A64_CRYPTO_IF_PRESENT
-flags_mbedtls := -I$(SRC)/mbedtls/library $(mbedtls_$(ARCH))
+flags_mbedtls = -I$(SRC)/mbedtls/library $(mbedtls_$(ARCH)) $(mbedtls_$(ARCH)_$(@F))
+# Its loops that reverse bytes are most of GCM unless they are vectorized. A CPU with AES-NI has SSSE3.
+mbedtls_amd64_aesni.o := -O3 -mssse3
 
 L := $(SRC)/lwip/src
 files_lwip := $(wildcard $(L)/core/*.c $(L)/core/ipv4/*.c $(L)/core/ipv6/*.c) $(L)/netif/ethernet.c
