@@ -16,13 +16,18 @@ HOST_PORT = 7400
 
 
 def without_selector(h: Testbed, name: str, *slices: Object) -> None:
-    make(h, name, selector=None, ports=[{"port": 80}])
+    make(h, name, selector=None, ports=[{"port": 80}], **echo.BOTH)
     h.apply(*slices)
 
 
 def pods_slice(h: Testbed, service: str, **nodes: str) -> Object:
     endpoints = [{"addresses": [h.ips[name]], "nodeName": node} for name, node in nodes.items()]
     return {**slice_of(service, [], PORT), "endpoints": endpoints}
+
+
+def ipv6_slice(h: Testbed, service: str, **nodes: str) -> Object:
+    endpoints = [{"addresses": [h.ips[name + "6"]], "nodeName": node} for name, node in nodes.items()]
+    return {**slice_of(service, [], PORT, number=6), "addressType": "IPv6", "endpoints": endpoints}
 
 
 def connects_from(port: int, ip: str) -> bool:
@@ -61,20 +66,21 @@ def connection_to(name: str, ip: str) -> socket.socket:
 
 
 def silent_node(h: Testbed) -> None:
-    without_selector(h, "pods", pods_slice(h, "pods", e1="node1", e3="node3"))
+    without_selector(h, "pods", pods_slice(h, "pods", e1="node1", e3="node3"), ipv6_slice(h, "pods", e1="node1", e3="node3"))
     without_selector(h, "alone", pods_slice(h, "alone", e3="node3"))
     without_selector(h, "hosts", pods_slice(h, "hosts", e1="node1"),
                      slice_of("hosts", [h.host("node3").address], HOST_PORT, number=1))
 
     def all_serve() -> None:
         for node in PROXIES:
-            becomes(lambda: [answerers(by(h, node, name)) for name in ("pods", "alone", "hosts")], ["e1 e3", "e3", "e1 hosted"])
+            becomes(lambda: [answerers(by(h, node, name)) for name in ("pods", "pods6", "alone", "hosts")],
+                    ["e1 e3", "e1 e3", "e3", "e1 hosted"])
     all_serve()
     with connection_to("e3", by(h, "node2", "pods")) as kept:
         cut_off_node3(h, True)
         try:
             for node in PROXIES:
-                for ip in (by(h, node, "pods"), by(h, node, "hosts")):
+                for ip in (by(h, node, name) for name in ("pods", "pods6", "hosts")):
                     until(lambda: all(call(ip)[0] == "e1" for _ in range(20)), what=f"{node} to avoid node3")
                 expect(call(by(h, node, "alone"))[0] == "silence", "the only backend is left out")
         finally:
