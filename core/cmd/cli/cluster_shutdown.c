@@ -53,13 +53,15 @@ static void show(struct session *s, const struct json *nodes)
 {
     const struct json *n = json_first(nodes);
     const char *pending = names_in(s->arena, nodes, "Pending");
+    const char *failed = names_in(s->arena, nodes, "Failed");
     while (n && !has_phase(n, "Stopping"))
         n = n->next;
     if (pending[0])
         progress_update(&s->progress, "waiting for %s to take the request", pending);
     else
-        progress_update(&s->progress, "%s: %s", json_path_cstr(n, "name"),
-                        json_path_cstr(n, "message"));
+        progress_update(&s->progress, "%s%s%s: %s", failed,
+                        failed[0] ? " did not take the request; " : "", json_path_cstr(n, "name"),
+                        json_path_str(n, "message").n ? json_path_cstr(n, "message") : "stopping");
 }
 
 /* Without the nodes that got no request now: what they show is of an earlier one. */

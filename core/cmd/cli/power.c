@@ -239,8 +239,10 @@ static int power_main(const struct power_action *action, int argc, char **argv)
         return 2;
     if (all && p.node)
         return args_error("shutdown takes either a NODE or --all");
-    if (deadline && (!all || p.force))
-        return args_error("--deadline requires --all, and excludes --force");
+    if (deadline && !all)
+        return args_error("--deadline requires --all");
+    if (deadline && p.force)
+        return args_error("--force is a deadline of 1m: use either that or --deadline");
     if (all) {
         const struct cluster_shutdown_flags flags = {deadline, p.timeout_ms, p.force, p.yes,
                                                      p.no_wait};

@@ -401,6 +401,16 @@ static void settings(void)
     BETWEEN(since_ns, 118, 133, has_left("bare", WORKER));
 }
 
+/* The scheduler must know the node's taint before it is asked. */
+static void eviction_is_due_at_once(void)
+{
+    configure_members("node_failure: {early_eviction_seconds: 0}");
+    start_on("shop", WORKER);
+    machine_power_off(WORKER);
+    WITHIN(18, has_left("shop", WORKER));
+    EXPECT(equals_number(count_events("EarlyEvictionSkipped"), 0));
+}
+
 /* ---- faults that must change nothing ---- */
 
 static void expect_pods_stay(void (*fault)(void))
@@ -705,6 +715,7 @@ const struct scenario node_failure_scenarios[] = {
     {"node-failure/worker", FOUR_NODES, worker_loses_power},
     {"node-failure/one-of-two", ONE_NODE, one_of_two_loses_power},
     {"node-failure/no-quorum", FOUR_NODES, quorum_is_lost},
+    {"node-failure/due-at-once", FOUR_NODES, eviction_is_due_at_once},
     {"node-failure/pods-wait", FOUR_NODES, pods_wait},
     {"node-failure/room-for-one", FOUR_NODES, room_for_one},
     {"node-failure/offline-restart", FOUR_NODES, offline_restart},

@@ -168,8 +168,10 @@ static void given_up(void)
     EACH_MEMBER (m)
         slots_switch_on(m);
     task_sleep(400 * SECOND);
+    EXPECT(matches(health_output(""), "node4 is not Ready: [^\n]*delete nodemachine node4"));
     const int64_t since_ns = sim.now_ns;
     EXPECT(owner_delete(MACHINE_API "/nodemachines/node4"));
+    WITHIN(10, matches(health_output(""), "node4 is not Ready: Kubelet stopped posting"));
     BETWEEN(since_ns, 299, 320, unless(is_deleting(fetch(pod_path("bare"))), "it is not evicted"));
 }
 

@@ -99,8 +99,9 @@ static int check_other_activity(const struct power *p)
         !str_eq(json_path_str(earlier, "bootID"), json_path_str(machine, "status.bootID"));
     const bool yields = machine_power_deadline_s(earlier) ? has_booted : forces_earlier;
     if (machine_power_is_active(machine, p->w->now_us / 1000) && !yields)
-        return refuse(p, "the %s that %.256s requested at %s has not finished", action,
-                      json_path_cstr(earlier, "user"), json_path_cstr(earlier, "time"));
+        return refuse(p, "the %s that %.256s requested at %s has not finished%s", action,
+                      json_path_cstr(earlier, "user"), json_path_cstr(earlier, "time"),
+                      cstr_eq(action, "Shutdown") ? ", or the machine is off" : "");
     if (!cstr_eq(release, "Rebooting") && !cstr_eq(release, "Trial"))
         return 0;
     if (p->reset)

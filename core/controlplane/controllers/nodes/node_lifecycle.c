@@ -29,12 +29,14 @@
 
 enum { GRACE_S = 50, UNRESPONSIVE_GRACE_S = 12, EARLY_EVICTION_S = 25 }; /* the defaults of node_failure */
 enum { STARTUP_GRACE_MS = 60 * 1000, CHECK_MS = 5000, FLAPPING_MS = 60 * 60 * 1000 };
+enum { TAINT_SEEN_MS = 2000 }; /* from marking a node until the scheduler avoids it */
 
 struct health { /* of one node, as observed */
     uint64_t renewed, beat; /* hashes of its lease's renewal and of its last heartbeat */
     int64_t heard_ms;
     bool ready, reconciled;
     bool fell; /* it was ready, and no event has said yet that it is not */
+    int64_t marked_ms;    /* when it was last marked as unresponsive */
     int64_t explained_ms; /* when its pods were last told why they are not evicted early */
     int64_t mass_failure_ms; /* when its early eviction was last due while most nodes were not ready */
     int64_t evicted_ms;   /* of its last early eviction */
@@ -262,23 +264,35 @@ static bool is_unresponsive(const struct lifecycle *l, struct plan *p, const str
     return !until_late(l, h);
 }
 
+static const char *still_off_message(struct arena *a, const char *name)
+{
+    return arena_printf(a, "The node has not started since the cluster was shut down, and keeps its pods. Switch it on, "
+                        "or release them with: kubectl delete nodemachine %s", name);
+}
+
 static void mark_unknown(struct lifecycle *l, struct arena *a, struct plan *p, const struct json *node, bool unresponsive)
 {
     static const char *const types[] = {"Ready", "MemoryPressure", "DiskPressure", "PIDPressure"};
     struct json *copy = json_clone(a, node), *status = json_object_at(a, copy, "status");
     struct json *conditions = json_array_at(a, status, "conditions");
+    const char *name = json_path_cstr(node, "metadata.name"), *still_off = still_off_message(a, name);
+    const bool suspended = is_suspended(l, p, name);
     bool changed = false;
 
-    for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
+    for (size_t i = 0; still_off && i < sizeof types / sizeof types[0]; i++) {
         const struct json *have = ctl_condition(copy, types[i]);
-        if (cstr_eq(json_path_cstr(have, "status"), "Unknown"))
+        const bool is_ready = cstr_eq(types[i], "Ready");
+        if (cstr_eq(json_path_cstr(have, "status"), "Unknown") &&
+            (!is_ready || suspended == cstr_eq(json_path_cstr(have, "message"), still_off)))
             continue;
         struct condition_update update = {
             .type = types[i], .status = "Unknown",
             .reason = have ? "NodeStatusUnknown" : "NodeStatusNeverUpdated",
             .message = have ? "Kubelet stopped posting node status." : "Kubelet never posted node status.",
             .now = plan_now_text(p)};
-        if (unresponsive && cstr_eq(types[i], "Ready")) {
+        if (is_ready && suspended) {
+            update.message = still_off;
+        } else if (is_ready && unresponsive) {
             update.reason = NODE_UNRESPONSIVE;
             update.message = "Kubelet stopped posting node status, and the node does not respond to other nodes.";
         }
@@ -383,6 +397,8 @@ static int evict_early(struct lifecycle *l, struct arena *a, struct plan *p, con
     int64_t wait_ms = l->early_eviction_ms - silent_ms;
     if (silent_ms < 0 || until_late(l, h))
         return 0;
+    if (wait_ms <= 0)
+        wait_ms = h->marked_ms + TAINT_SEEN_MS - now_ms(l);
     if (wait_ms > 0) {
         plan_requeue(p, wait_ms);
         return 0;
@@ -469,6 +485,8 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     report_registered(p, node, h);
     mark_pods(l, a, p, node, h);
     const bool unresponsive = is_unresponsive(l, p, node, h);
+    if (unresponsive)
+        h->marked_ms = now_ms(l);
     if (!left || unresponsive)
         mark_unknown(l, a, p, node, unresponsive);
     put_taints_and_labels(l, a, p, node);
