@@ -129,6 +129,8 @@ static void add_node(struct health_cluster *c, const struct json *node, const st
     const bool control_plane = json_get(json_path(node, "metadata.labels"), CONTROL_PLANE_LABEL);
     if (control_plane)
         keep(a, c->control_planes, node);
+    else if (json_path_bool(machine, "controlPlane", false))
+        keep(a, c->unlabeled, node);
     const char *vip = health_virtual_ip(machine);
     if (vip && control_plane)
         json_set_cstr(a, c->virtual_ips, name_of(node), vip);
@@ -257,6 +259,7 @@ void health_cluster_init(struct health_cluster *c, struct arena *a, int64_t now_
                                  .virtual_ips = json_new(a, JSON_OBJECT),
                                  .backup_passphrases = json_new(a, JSON_OBJECT),
                                  .control_planes = json_new(a, JSON_ARRAY),
+                                 .unlabeled = json_new(a, JSON_ARRAY),
                                  .upgrades = json_new(a, JSON_OBJECT)};
     health_report_init(&c->report, a, now_ms);
 }
@@ -355,6 +358,12 @@ static void check_membership(struct health_cluster *c)
                               "%s has the label of a control plane node, but is not a member: wipe "
                               "it and add it again with a new keelson.yaml, or delete its Node. If "
                               "it is a worker, remove the label " CONTROL_PLANE_LABEL,
+                              name_of(n));
+    for (const struct json *n = json_first(c->unlabeled); n && c->voters; n = n->next)
+        if (!json_get(c->members, name_of(n)))
+            health_report_add(&c->report, about(HEALTH_NODES, n, false, "Not a member", NULL),
+                              "%s was removed from the control plane, but has registered again: "
+                              "power it off, delete its Node, and wipe it before it joins again",
                               name_of(n));
 }
 

@@ -43,6 +43,7 @@ struct health_cluster {
     struct json *members, *virtual_ips; /* by name; the latter as health_virtual_ip returns them */
     struct json *backup_passphrases;    /* by name: whether the control plane node has one */
     struct json *control_planes;        /* the Nodes with that label */
+    struct json *unlabeled;             /* those that run a control plane without it */
     bool reconfiguring;
     struct health_version {
         const char *text; /* NULL: none yet */

@@ -162,6 +162,20 @@ static void a_control_plane_node_that_is_no_member_is_named(void **state)
     assert_null(json_first(notes_on_node_b(NULL)));
 }
 
+static void a_removed_member_that_has_registered_again_is_named(void **state)
+{
+    (void)state;
+    struct health_cluster c;
+    health_cluster_init(&c, &arena, 0);
+    health_cluster_add(&c, HEALTH_MEMBERS, yaml("{metadata: {name: a}, status: {role: Leader}}"),
+                       NULL);
+    health_cluster_add(&c, HEALTH_NODES, yaml("metadata: {name: b}"), yaml("controlPlane: true"));
+    health_cluster_add(&c, HEALTH_NODES, yaml("metadata: {name: c}"), yaml("controlPlane: false"));
+    health_cluster_finish(&c, 0, 0);
+    assert_int_equal(json_count(c.report.notes), 1);
+    expect_text(json_path_cstr(json_first(c.report.notes), "message"), "b was removed from");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -169,6 +183,7 @@ int main(void)
         cmocka_unit_test(the_excess_is_counted),
         cmocka_unit_test(the_failed_backups_of_one_namespace_hide_no_other),
         cmocka_unit_test(a_control_plane_node_that_is_no_member_is_named),
+        cmocka_unit_test(a_removed_member_that_has_registered_again_is_named),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);
 }
