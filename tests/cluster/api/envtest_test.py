@@ -182,6 +182,7 @@ def nothing_acts_on_objects(bed: Bed) -> None:
         api.create(item("apps/v1", "Deployment", "d", spec={"selector": {"matchLabels": {"a": "b"}}, "template": template}))
         spec = api.create(pod("p"))["spec"]
         assert not {"serviceAccountName", "volumes"} & set(spec) and spec["tolerations"], spec
+        assert [t["tolerationSeconds"] for t in spec["tolerations"]] == [300, 300], spec
         api.create(crd("gateway.networking.k8s.io", "Gateway"))
         gateway = api.create(item("gateway.networking.k8s.io/v1", "Gateway", "g", spec={"addresses": [{"value": "192.0.2.1"}]}))
         assert "annotations" not in gateway["metadata"], gateway
