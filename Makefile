@@ -82,8 +82,10 @@ DEPENDENCIES = -MMD -MP $(addprefix -MT ,$(sort $@ $(abspath $@) $(patsubst $(CU
 CC_ship := $(CROSS)gcc -nostdinc -isystem $(M)/include -isystem $(GCC_INCLUDE)
 CFLAGS_ship := -O2 $(DEBUG_INFO) $(HARDENING_CFLAGS)
 # These folders are on the path of no API request and no pod, so their size matters more than their speed.
-COLD := cmd/cli cmd/envtest machine
-$(foreach f,$(COLD),$(BUILD)/obj/core/$(f)/%.o): CFLAGS_ship += -Os
+COLD := $(addprefix core/,cmd/cli cmd/envtest machine controlplane/backup controlplane/join controlplane/store/backup \
+    kube/health kube/logs kube/maintenance kube/object_restore node/kubelet/replicas) \
+    $(addprefix drivers/,boot cleanup dev install repair replica restic)
+$(foreach f,$(COLD),$(BUILD)/obj/$(f)/%.o): CFLAGS_ship += -Os
 # Not position-independent: relocating the sanitizers' tables would slow the start of every process.
 SANITIZED := -O1 -g1 -fno-pie -no-pie -fno-omit-frame-pointer -fsanitize=address,undefined -fno-sanitize-recover=undefined
 # ASan reports these accesses too, and UBSan's checks for them take 30 % of the time to compile.

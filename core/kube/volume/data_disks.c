@@ -1,6 +1,7 @@
 /* See data_disks.h. */
 #include "kube/volume/data_disks.h"
 
+#include "kube/volume/replicated.h"
 #include "kube/volume/storage.h"
 
 const struct json *storage_disks_of_node(struct arena *a, const struct json *node)
@@ -43,5 +44,7 @@ struct str storage_disk_name_of_class(const struct json *class)
 
 struct str storage_disk_id_of_volume(const struct json *volume)
 {
+    if (storage_is_replicated(volume))
+        return STR("");
     return data_disk_id_of_volume(json_path_str(volume, "spec.local.path"));
 }

@@ -21,7 +21,7 @@ const struct json *storage_disks_of_node(struct arena *a, const struct json *nod
 bool storage_disk_by_name(const struct json *disks, struct str name, struct storage_disk *ret_disk);
 bool storage_disk_by_id(const struct json *disks, struct str id, struct storage_disk *ret_disk);
 
-/* Both are empty for the system disk. */
+/* Both are empty for the system disk. The disks of a replicated volume are in its record. */
 struct str storage_disk_name_of_class(const struct json *class);
 struct str storage_disk_id_of_volume(const struct json *volume);
 

@@ -8,7 +8,8 @@
 #include "lib/codec/json.h"
 
 /* `directory` is the node's directory of volumes (STORAGE_LOCAL_PATH), or empty if it is unknown. A
- * volume that was provisioned on the system disk lies there, and any other at its spec.local.path.
+ * volume that was provisioned on the system disk lies there, a replicated one at its
+ * replicated_path, and any other at its spec.local.path.
  * "" if it has none, or if the arena has failed. */
 const char *storage_volume_path(struct arena *a, const struct json *volume, struct str directory);
 

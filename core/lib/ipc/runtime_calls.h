@@ -15,6 +15,7 @@
 #include "lib/port/check_socket.h"
 #include "lib/port/disk_space.h"
 #include "lib/port/policy.h"
+#include "lib/port/replica.h"
 #include "lib/port/rules.h"
 #include "lib/port/runtime.h"
 #include "lib/port/volume_copy_call.h"
@@ -88,6 +89,7 @@
     X(deleted_volume, STREAMS,                                                                     \
       ARG(enum deleted_volume_action, action, .max = DELETED_VOLUME_ACTIONS - 1),                  \
       TEXT(path), ARG(struct str, record))                                                         \
+    X(replica, STREAMS, STRUCT(replica_call, call))                                                \
     X(check_attach, DONE, STRUCT(net_addr, addrs, .count = 2, .check = check_attach_addrs))        \
     X(check_socket, STREAMS, STRUCT(check_socket, request))
 
@@ -168,6 +170,11 @@
     X(volume_copy_call, MEMBER(action, .max = VOLUME_COPY_SWEEP), MEMBER(id), MEMBER(sources),     \
       MEMBER(never_used), MEMBER(clone), MEMBER(encrypt), MEMBER(keep), MEMBER(pods),              \
       MEMBER(max_pause_ms), MEMBER(directory), MEMBER(kept), MEMBER_CHECK(check_volume_copy))      \
+    X(replica_call, MEMBER(action, .max = REPLICA_ACTIONS - 1), MEMBER(name), MEMBER(directory),   \
+      MEMBER(port), MEMBER(device_bytes), MEMBER(size_bytes), MEMBER(state),                       \
+      MEMBER(create, .max = REPLICA_REBUILD), MEMBER(verify), MEMBER(force), MEMBER(format),       \
+      MEMBER(undelete), MEMBER_STRUCT(net_addr, address), MEMBER_STRUCT(net_addr, peer_address),   \
+      MEMBER(secret), MEMBER(key), MEMBER(claim))                                                  \
     X(runtime_room, MEMBER(size_bytes), MEMBER(free_bytes), MEMBER(available_bytes),               \
       MEMBER(inodes), MEMBER(inodes_free))                                                         \
     X(disk_space_request, MEMBER(directory), MEMBER(grants), MEMBER(grants_unknown), MEMBER(keep), \

@@ -207,6 +207,7 @@ typedef void runtime_disk_space_fn(void *ctx, const struct runtime_result *r, co
 struct check_socket;
 struct disk_space_request;
 struct policy_table;
+struct replica_call;
 struct rules_table;
 struct volume_copy_call;
 struct volume_dir_call;
@@ -368,6 +369,8 @@ struct runtime_ops {
     /* See port/deleted_volume.h. */
     void (*deleted_volume)(void *self, enum deleted_volume_action action, const char *path, struct str record,
                            runtime_streams_fn *done, void *ctx);
+    /* See port/replica.h. streams->out is -1 unless the action says otherwise. */
+    void (*replica)(void *self, const struct replica_call *call, runtime_streams_fn *done, void *ctx);
     /* See port/check_socket.h; both are NULL in a runtime without a network. Gives the check namespace these addresses
      * (IPv4, and IPv6 or family 0) and a new pod's MTU, which is the message of a success. Idempotent. */
     void (*check_attach)(void *self, const struct net_addr addrs[2], runtime_done_fn *done, void *ctx);

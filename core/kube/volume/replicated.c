@@ -1,0 +1,102 @@
+/* See replicated.h. */
+#include "kube/volume/replicated.h"
+
+#include "kube/volume/storage.h"
+#include "lib/port/data_disk.h"
+#include "lib/port/replica.h"
+
+enum { MIB = 1 << 20 };
+
+bool storage_is_replicated(const struct json *volume)
+{
+    return str_is(storage_annotation(volume, STORAGE_REPLICATED), "true") &&
+           str_is(storage_annotation(volume, STORAGE_PROVISIONED_BY), STORAGE_LOCAL);
+}
+
+bool storage_class_replicates(const struct json *class)
+{
+    return str_is(json_path_str(class, "provisioner"), STORAGE_LOCAL) &&
+           str_is(json_path_str(class, "parameters." STORAGE_REPLICAS_PARAMETER), "2");
+}
+
+const char *replicated_path(struct arena *a, struct str name, struct str directory)
+{
+    const size_t prefix = str_starts(name, STR("pvc-")) ? STR("pvc-").n : 0;
+    while (directory.n && directory.p[directory.n - 1] != '/')
+        directory.n--;
+    const char *path = arena_printf(
+        a, STR_FMT REPLICA_MOUNTS "/" STR_FMT "/" DATA_DISK_DIRECTORY_PREFIX STR_FMT "/" STR_FMT,
+        STR_ARG(directory), STR_ARG(name), STR_ARG(str_make(name.p + prefix, name.n - prefix)),
+        STR_ARG(name));
+    return path ? path : "";
+}
+
+static int64_t round_up_to_mib(int64_t bytes)
+{
+    return (bytes + MIB - 1) / MIB * MIB;
+}
+
+/* Inode tables take 1/64, and the journal at most 1/128 or 16 MiB. */
+int64_t replicated_device_bytes(int64_t size_bytes)
+{
+    enum { SHARE_OF_EXT4 = 32, FIXED_BYTES = 32 * MIB };
+    const int64_t size = size_bytes < INT64_MAX / 4 ? size_bytes : INT64_MAX / 4;
+    return round_up_to_mib(size + size / SHARE_OF_EXT4 + FIXED_BYTES);
+}
+
+/* The bitmap has one bit for 4 KiB. The rest is for the activity log, the state and extents. */
+int64_t replicated_copy_bytes(int64_t device_bytes)
+{
+    enum { BYTES_PER_BITMAP_BYTE = 32768 };
+    return device_bytes + round_up_to_mib(device_bytes / BYTES_PER_BITMAP_BYTE * 2) + 2 * MIB;
+}
+
+static const struct json *entry_of(const struct json *list, struct str node)
+{
+    for (const struct json *entry = json_first(list); entry; entry = entry->next)
+        if (str_eq(json_path_str(entry, "node"), node))
+            return entry;
+    return NULL;
+}
+
+const struct json *replicated_copy(const struct json *record, struct str node)
+{
+    return entry_of(json_path(record, "spec.copies"), node);
+}
+
+const struct json *replicated_report(const struct json *record, struct str node)
+{
+    return entry_of(json_path(record, "status.copies"), node);
+}
+
+struct str replicated_peer(const struct json *record, struct str node)
+{
+    const struct json *first = json_first(json_path(record, "spec.copies"));
+    for (const struct json *copy = replicated_copy(record, node) ? first : NULL; copy;
+         copy = copy->next)
+        if (!str_eq(json_path_str(copy, "node"), node))
+            return json_path_str(copy, "node");
+    return STR("");
+}
+
+bool replicated_is_current(const struct json *record, struct str node)
+{
+    const struct json *status = json_get(record, "status");
+    if (!node.n || !json_path_str(status, "epochID").n)
+        return false;
+    if (str_eq(json_path_str(status, "primary"), node))
+        return true;
+    for (const struct json *n = json_first(json_get(status, "nodes")); n; n = n->next)
+        if (str_eq(json_str(n), node))
+            return json_path_bool(status, "peerCurrent", false);
+    return false;
+}
+
+bool replicated_is_last_copy(const struct json *record, struct str node)
+{
+    const struct str peer = replicated_peer(record, node);
+    const struct json *report = replicated_report(record, peer);
+    if (!replicated_copy(record, node) || json_path_bool(record, "spec.new", false))
+        return false;
+    return !replicated_is_current(record, peer) || !json_path_bool(report, "candidate", false);
+}
