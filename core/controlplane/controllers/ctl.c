@@ -45,7 +45,7 @@ static const struct {
     {"resource-quota", "resourcequota-controller", resource_quota_start},
     {"volume-binder", "persistent-volume-binder", volume_binder_start},
     {"attach-detach", "attachdetach-controller", attach_detach_start},
-    {"local-volumes", "persistent-volume-binder", local_volumes_start},
+    {"local-volumes", "local-volumes-controller", local_volumes_start},
     {"ephemeral-volumes", "ephemeral-volume-controller", ephemeral_volumes_start},
     {"pod-resource-claims", "resource-claim-controller", pod_claims_start},
     {"resource-claim-release", "resource-claim-controller", claim_release_start},

@@ -89,7 +89,9 @@
      * also serve workers that run 0.4.0. */ \
     X(VOLUME_JOBS, 5, OLD_RELEASE, "") \
     /* The cluster may be shut down: a NodeMachine's spec.power may have a deadline. */ \
-    X(CLUSTER_SHUTDOWN, 5, OLD_RELEASE, "")
+    X(CLUSTER_SHUTDOWN, 5, OLD_RELEASE, "") \
+    /* Volumes may be replicated. */ \
+    X(REPLICATED_VOLUMES, 5, OLD_RELEASE, "")
 /* clang-format on */
 
 enum format_gate {

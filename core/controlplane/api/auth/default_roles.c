@@ -122,7 +122,8 @@ static bool is_upstreams(struct str name)
 {
     static const char *const own_controllers[] = {
         "address-group", "backup", "ca-rotation", "configuration", "ingress", "load-balancer",
-        "machine-reset", "member", "node-rename", "revocation", "scheduled-scaler", "upgrade"};
+        "local-volumes", "machine-reset", "member", "node-rename", "revocation", "scheduled-scaler",
+        "upgrade"};
     char role[64];
     for (size_t i = 0; i < sizeof own_controllers / sizeof own_controllers[0]; i++) {
         STR_MUST_FORMAT(role, sizeof role, "system:controller:%s-controller", own_controllers[i]);

@@ -148,6 +148,11 @@ const struct default_role default_roles_controllers[] = {
     ROLE("node-rename-controller",
          "create delete update|machine.keelson.dev|members\ndelete|core|nodes\n"
          "update|core|persistentvolumes\n" EVENTS),
+    ROLE("local-volumes-controller",
+         "create delete update|core|persistentvolumes secrets\npatch|core|nodes\ndelete|core|pods\n"
+         "update|core|persistentvolumeclaims persistentvolumeclaims/status\npatch update|core|pods/status\n"
+         "create delete update|machine.keelson.dev|replicatedvolumes\n"
+         "update|machine.keelson.dev|replicatedvolumes/status\n" EVENTS),
     ROLE("configuration-controller",
          "patch|machine.keelson.dev|nodeconfigurations nodemachines\n"
          "update|machine.keelson.dev|nodeconfigurations/status nodemachines/configuration "

@@ -12,7 +12,7 @@
     "create|authorization.k8s.io|subjectaccessreviews\n"
 #define READ_FILES "create|machine.keelson.dev|nodemachines/diskusage nodemachines/listfiles nodemachines/listimages " \
     "nodemachines/readfiles\nget list|core|nodes persistentvolumeclaims persistentvolumes\n"
-#define VIEW_MACHINES READ "|machine.keelson.dev|members nodemachines nodemachines/status\n" READ "|core|nodes\n" \
+#define VIEW_MACHINES READ "|machine.keelson.dev|members nodemachines nodemachines/status replicatedvolumes\n" READ "|core|nodes\n" \
     READ "|coordination.k8s.io|leases\nget list|machine.keelson.dev|nodeusages\nget|/problems\n"
 
 static const char admin_rules[] =

@@ -3,7 +3,7 @@
  * secrets, config maps, claims, volumes and tokens only those that their own pods name (or the
  * pods' PersistentVolumes), and of pods, leases and nodes only their own. Admission (NodeRestriction)
  * narrows writes further. Beyond upstream, a node sees and marks the volumes that lie on its own
- * disk (storage/storage.h).
+ * disk (storage/storage.h), and the records and keys of its replicated volumes.
  *
  * The name of a user of system:nodes is system:node:NAME; one that is not is no node here.
  */
@@ -12,6 +12,7 @@
 #include "controlplane/api/object.h"
 #include "controlplane/api/server.h"
 #include "lib/codec/selector.h"
+#include "kube/volume/replicated.h"
 #include "kube/volume/storage.h"
 
 static const char user_prefix[] = "system:node:";
@@ -145,6 +146,46 @@ static bool allow_volume(struct api *api, const struct auth_ask *ask, const char
                            json_path_str(o, "spec.claimRef.name")))
         return true;
     return refuse_unrelated(reason, node);
+}
+
+static bool has_copy(struct api *api, const char *volume, const char *node)
+{
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    return replicated_copy(object_load(api, &a, "machine.keelson.dev", "replicatedvolumes", STR(""),
+                                       str_of(volume), NULL), str_of(node));
+}
+
+static bool selects_its_copies(struct str label_selector, const char *node)
+{
+    struct arena a CLEANUP_ARENA;
+    struct selector s;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const char *key = arena_printf(&a, REPLICATED_NODE_LABEL_PREFIX "%s", node);
+    if (!key || !label_selector.n || selector_parse(&a, label_selector, &s, NULL) < 0)
+        return false;
+    for (uint32_t i = 0; i < s.term_count; i++)
+        if (s.terms[i].op == SELECTOR_EXISTS && str_is(s.terms[i].key, key))
+            return true;
+    return false;
+}
+
+static bool allow_replicated_volume(struct api *api, const struct auth_ask *ask, const char *node,
+                                    struct buf *reason)
+{
+    if (!ask->subresource[0] && verb_in(ask, "list watch") && selects_its_copies(ask->label_selector, node))
+        return true;
+    if (!verb_in(ask, cstr_eq(ask->subresource, "status") ? "get update" : "get"))
+        return refuse(reason, "can only list/watch replicatedvolumes with the node's label, get them, "
+                              "and update their status");
+    return has_copy(api, ask->name, node) || refuse_unrelated(reason, node);
+}
+
+static bool gets_volume_key(struct api *api, const struct auth_ask *ask, const char *node)
+{
+    return cstr_eq(ask->verb, "get") && !ask->subresource[0] && cstr_eq(ask->ns, REPLICATED_SECRET_NAMESPACE) &&
+           str_starts(str_of(ask->name), STR(REPLICATED_SECRET_PREFIX)) &&
+           has_copy(api, ask->name + STR(REPLICATED_SECRET_PREFIX).n, node);
 }
 
 static bool allow_token(struct api *api, const struct auth_ask *ask, const char *node,
@@ -291,7 +332,7 @@ static bool allow_core(struct api *api, const struct auth_ask *ask, const char *
     const char *resource = ask->resource;
     *ret_decided = true;
     if (cstr_eq(resource, "secrets"))
-        return read_own(api, ask, node, NODE_SECRET, reason);
+        return gets_volume_key(api, ask, node) || read_own(api, ask, node, NODE_SECRET, reason);
     if (cstr_eq(resource, "configmaps"))
         return read_own(api, ask, node, NODE_CONFIG_MAP, reason);
     if (cstr_eq(resource, "persistentvolumeclaims"))
@@ -336,6 +377,8 @@ static bool allow_other(struct api *api, const struct auth_ask *ask, const char 
         return allow_machine(ask, node, reason);
     if (cstr_eq(group, "machine.keelson.dev") && cstr_eq(resource, "volumejobs"))
         return allow_volume_job(api, ask, node, reason);
+    if (cstr_eq(group, "machine.keelson.dev") && cstr_eq(resource, "replicatedvolumes"))
+        return allow_replicated_volume(api, ask, node, reason);
     *ret_decided = false;
     return false;
 }

@@ -75,6 +75,7 @@ static const struct kind *const own[] = {
     &kind_backup,
     &kind_volume_job,
     &kind_volume_restore,
+    &kind_replicated_volume,
     &kind_member,
     &kind_node_machine,
     &kind_scheduled_scaler,

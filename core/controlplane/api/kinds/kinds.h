@@ -24,7 +24,7 @@ extern const struct kind kind_mutating_policy, kind_mutating_binding, kind_trust
 extern const struct kind kind_autoscaler, kind_disruption_budget, kind_controller_revision,
     kind_pod_template;
 extern const struct kind kind_address_pool, kind_backup, kind_member, kind_scheduled_scaler; /* in machine/ */
-extern const struct kind kind_node_machine, kind_volume_job, kind_volume_restore;
+extern const struct kind kind_node_machine, kind_replicated_volume, kind_volume_job, kind_volume_restore;
 
 /* ---- pod specs, also of templates ---- */
 /* old: the same part of the stored object, or NULL. */

@@ -14,6 +14,7 @@
  *   cluster_shutdown.c ClusterShutdown, which is a `shutdown` of each appliance
  *   repair.c           the subresources of NodeMachine that are passed to the node
  *   scheduled_scaler.c the kind ScheduledScaler; what it wants is done by core/ctl/scaling/scheduled_scaler.c
+ *   replicated_volume.c the kind ReplicatedVolume
  *   volume_restore.c   the kind VolumeRestore
  *   volume_job.c       the kind VolumeJob; volume_job_route.c: nodemachines/volumejob
  *   upgrade.c          the kind Upgrade; its controller is core/ctl/upgrade

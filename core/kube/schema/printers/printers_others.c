@@ -1,6 +1,7 @@
 /* Storage, networking, policy, RBAC, and the API's own machinery. */
 #include <stdio.h>
 
+#include "lib/codec/quantity.h"
 #include "lib/codec/time.h"
 #include "kube/schema/printers/printers_int.h"
 
@@ -621,6 +622,30 @@ static void volume_restore_cells(struct printers_row *row, const struct json *o)
     put_path(row, o, "status.message");
 }
 
+static void replicated_volume_cells(struct printers_row *row, const struct json *o)
+{
+    struct buf copies;
+    char size[QUANTITY_TEXT];
+    const struct quantity q = quantity_from_i64(json_path_i64(o, "spec.sizeBytes", 0), QUANTITY_BINARY_SI);
+    quantity_format(&q, size);
+    buf_init(&copies, TEXT_MOST);
+    for (const struct json *c = json_first(json_path(o, "spec.copies")); c; c = c->next) {
+        const char *state = "";
+        for (const struct json *r = json_first(json_path(o, "status.copies")); r; r = r->next)
+            if (json_equal(json_get(r, "node"), json_get(c, "node")))
+                state = json_path_cstr(r, "state");
+        buf_printf(&copies, "%s=%s%s", json_path_cstr(c, "node"), state[0] ? state : "Unknown", c->next ? "," : "");
+    }
+    printers_put_name(row, o);
+    printers_putf(row, "%s/%s", json_path_cstr(o, "spec.claim.namespace"), json_path_cstr(o, "spec.claim.name"));
+    printers_put_or(row, json_path_cstr(o, "status.phase"), "Unknown");
+    printers_put_or(row, json_path_cstr(o, "status.primary"), "<none>");
+    printers_put_buf(row, &copies, "<none>");
+    printers_put(row, size);
+    printers_put_created(row, o);
+    put_path(row, o, "status.message");
+}
+
 #define ADMISSION       "admissionregistration.k8s.io"
 #define NETWORKING      "networking.k8s.io"
 #define RBAC            "rbac.authorization.k8s.io"
@@ -681,6 +706,7 @@ const struct printers_kind printers_others[] = {
     {"machine.keelson.dev", "backups", "Name|Schedule|Suspend|Phase|Last|Size|#Files|Upload|Age|Message+", backup_cells},
     {"machine.keelson.dev", "volumejobs", "Name|Type|Node|Backup|Claim Namespace|Claim|Phase|Age|Message", volume_job_cells},
     {"machine.keelson.dev", "volumerestores", "Name|Backup|Phase|As Of|Age|Message", volume_restore_cells},
+    {"machine.keelson.dev", "replicatedvolumes", "Name|Claim|Phase|Primary|Copies|Size|Age|Message+", replicated_volume_cells},
     {"machine.keelson.dev", "addressgroups", "Name|Namespaces|Pods|Port|Addresses|Age", address_group_cells},
     {"machine.keelson.dev", "certificaterevocations", "Name|User|Issued Before|Key|Age|Reason", revocation_cells},
     {"machine.keelson.dev", "clientcertificates", "Name|User|Groups|Expires|Requested By|Age|Key+", client_certificate_cells},
