@@ -251,7 +251,7 @@ $(KSTAMP):
 ZONES := $(DEPS)/zoneinfo-$(call sum,image/inputs/zones)
 $(ZONES):
 	@mkdir -p $(DEPS) && flock $(DEPS)/.zones-lock sh -c 'test -d $@ || { image/inputs/zones $@-new && mv $@-new $@; }'
-TOOLS := $(DEPS)/tools-$(call sum,image/tools.lock image/libraries/tools.mk $(HARDENING_FILES))
+TOOLS := $(DEPS)/tools-$(call sum,image/tools.lock image/libraries/tools.mk $(wildcard image/libraries/config/drbd/*) $(HARDENING_FILES))
 $(TOOLS): | $(LIBRARIES)
 	+@flock $(DEPS)/.tools-lock sh -c 'test -d $@ || { $(MAKE) -s -f image/libraries/tools.mk DEPS=$(DEPS) OUT=$@-new && mv $@-new $@; }'
 FIRMWARE_amd64 := firmware-realtek firmware-misc-nonfree firmware-bnx2 firmware-bnx2x firmware-qlogic \

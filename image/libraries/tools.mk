@@ -1,6 +1,6 @@
 # Builds the static tools of image/tools.lock against musl:
 #   make -f image/libraries/tools.mk DEPS=DIR OUT=DIR
-# OUT then holds e2fsck, tune2fs, mke2fs, blkid, modprobe and their licences.
+# OUT then holds e2fsck, tune2fs, mke2fs, blkid, modprobe, drbdsetup-84, drbdmeta and their licences.
 include image/toolchain/arch.mk image/toolchain/hardening/flags.mk
 SRC := $(abspath $(DEPS))/src
 MUSL := $(abspath $(DEPS))/musl
@@ -10,7 +10,8 @@ MUSL_CC := $(CROSS)gcc -nostdinc -isystem $(MUSL)/include -isystem $(GCC_INCLUDE
 
 .PHONY: all
 .DELETE_ON_ERROR:
-all: $(OUT)/e2fsck $(OUT)/modprobe
+all: $(OUT)/e2fsck $(OUT)/modprobe $(OUT)/drbdmeta
+version = $(shell awk '$$1 == "$1" { sub(/-.*/, "", $$2); print $$2; exit }' image/tools.lock)
 
 E2FS := $(SRC)/e2fsprogs
 $(OUT)/e2fsck:
@@ -29,7 +30,7 @@ $(OUT)/e2fsck:
 # Without decompressors: the kernel decompresses modules.
 KMOD := $(SRC)/kmod
 KMOD_FLAGS := -std=gnu11 -D_GNU_SOURCE -I. -Ilibkmod -DPACKAGE='"kmod"' -DKMOD_FEATURES='""' \
-    -DVERSION='"$(shell awk '$$1 == "kmod" { sub(/-.*/, "", $$2); print $$2; exit }' image/tools.lock)"' \
+    -DVERSION='"$(call version,kmod)"' \
     -DSYSCONFDIR='"/etc"' -DDISTCONFDIR='"/usr/lib"' -DMODULE_DIRECTORY='"/lib/modules"' -DENABLE_LOGGING=1 \
     $(patsubst %,-DENABLE_%=0,DEBUG ELFDBG OPENSSL XZ ZLIB ZSTD) -DHAVE_DECL_BASENAME=0 \
     $(patsubst %,-DHAVE_%=1,NORETURN SECURE_GETENV STATIC_ASSERT STRUCT_STAT_ST_MTIM) \
@@ -39,3 +40,17 @@ $(OUT)/modprobe:
 	@cp $(KMOD)/debian/copyright $(OUT)/kmod.copyright
 	@cd $(KMOD) && $(MUSL_CC) $(KMOD_FLAGS) -s -o $(abspath $@) tools/*.c shared/*.c \
 	    $$(ls libkmod/*.c | grep -v libkmod-file-)
+
+# The kernel has DRBD 8.4, so drbdsetup is that of user/v84.
+DRBD := $(SRC)/drbd-utils
+DRBD_CONFIG := $(abspath image/libraries/config/drbd)
+DRBD_FLAGS := -std=gnu11 -I$(DRBD_CONFIG) -I. -I../shared -DPACKAGE_VERSION='"$(call version,drbd-utils)"' -s \
+    $(DRBD_CONFIG)/substitutes.c drbdtool_common.c $(patsubst %,../shared/%.c,shared_tool shared_linux path_linux)
+$(OUT)/drbdmeta:
+	@echo "  TOOL    drbd-utils" && mkdir -p $(@D) && image/inputs/fetch drbd-utils
+	@cp $(DRBD)/debian/copyright $(OUT)/drbd-utils.copyright
+	@cd $(DRBD)/user/v84 && $(MUSL_CC) $(DRBD_FLAGS) -o $(abspath $(OUT))/drbdsetup-84 drbdsetup.c drbdsetup_colors.c \
+	    registry.c config_flags.c drbd_nla.c drbd_strings.c $(patsubst %,../shared/%.c,libgenl libnla wrap_printf) \
+	    -Dhidden= $(patsubst %,$(SRC)/musl/src/search/%.c,tsearch tfind tdelete)
+	@cd $(DRBD)/user/v9 && $(MUSL_CC) -I../../drbd-headers -I.. $(DRBD_FLAGS) -o $(abspath $@) drbdtool_common_linux.c \
+	    ../../drbd-headers/drbd_strings.c ../shared/drbdmeta.c ../shared/drbdmeta_linux.c

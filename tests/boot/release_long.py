@@ -92,7 +92,7 @@ def sbom(tmp: Path) -> None:
     assert bundled and not missing, missing
     for arch, text in texts.items():
         packages = {p["name"]: p for p in json.loads(text)["packages"]}
-        assert {"musl", "openssl", "llhttp", "libgcc", "e2fsprogs", "kmod", "restic", "libc6", f"linux-image-{arch}", "firmware-realtek", "systemd-boot-efi",
+        assert {"musl", "openssl", "llhttp", "libgcc", "e2fsprogs", "kmod", "drbd-utils", "restic", "libc6", f"linux-image-{arch}", "firmware-realtek", "systemd-boot-efi",
                 "tzdata", "ca-certificates", "preact", "@xterm/xterm", "@esbuild/linux-arm64"} < set(packages), list(packages)
         for part in "SPDXRef-raspi-firmware", "SPDXRef-u-boot-rpi":
             holders = [r["spdxElementId"] for r in json.loads(text)["relationships"] if r["relatedSpdxElement"] == part]

@@ -14,7 +14,7 @@ CODE = {"amd64": {"stack canaries": rb"\x64[\x48\x4c]\x2b.\x25\x28\0\0\0",  # su
                   "branch protection": rb"\xf3\x0f\x1e\xfa"},  # endbr64
         "arm64": {"stack canaries": rb"..[\0-\x1f]\xeb[\0-\x1f]\0\x80\xd2",  # subs; mov REG,#0
                   "branch protection": rb"\x3f\x23\x03\xd5"}}  # paciasp
-TOOLS = "e2fsck", "tune2fs", "mke2fs", "blkid", "modprobe"
+TOOLS = "e2fsck", "tune2fs", "mke2fs", "blkid", "modprobe", "drbdsetup-84", "drbdmeta"
 MAX_BINARY_BYTES = 13_000_000
 HEAP_SIZES = 48, 1000, 3000, 8192, 30000, 1000000  # slabs, cached blocks, and mappings
 
