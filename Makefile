@@ -363,6 +363,7 @@ $(foreach t,$(UNIT),$(eval $(call program,$(t),$(call obj,$(filter tests/unit/$(
 ifneq ($(filter $(BUILD)/tests/unit/%,$(MAKECMDGOALS)),)
 include tests/unit/shipped.mk
 endif
+$(call prog,tests/unit/lib/port/drbd_model_test.c): $(call obj,$(wildcard tests/sim/drbd/*.c))
 $(foreach t,$(WHOLE),$(eval $(call program,$(t),$(below_asan))))
 $(call prog,tests/fault/network_test.c tests/fault/deaths_test.c): $(call obj,tests/fault/two_nodes.c)
 $(call prog,tests/fault/attach_test.c tests/fault/attach_random_test.c): $(call obj,tests/fault/attach_world.c \
