@@ -34,6 +34,7 @@ struct job {
     struct worker_output *out;
     struct err *err;
     uint64_t id;
+    struct arena arena;
     struct freezer freezer;
     const struct volume *current;
     int64_t unchecked_bytes, file_bytes; /* since the space was checked; in this pass */
@@ -291,6 +292,17 @@ static int finish(const struct job *j, const struct volume *v)
     return rc;
 }
 
+/* The path that the copy lies beside; "" if it is invalid. */
+static const char *place_of(struct job *j, size_t index)
+{
+    const struct volume_copy_call *call = j->call;
+    const char *source = call->sources[index], *name = strrchr(source, '/');
+    if (call->clone[0] || !(call->elsewhere >> index & 1))
+        return call->clone[0] ? call->clone : source;
+    const char *path = name ? arena_printf(&j->arena, "%s%s", call->directory, name) : NULL;
+    return path ? path : "";
+}
+
 static int run(struct job *j, struct engine *e, const struct local_volumes *own)
 {
     const struct volume_copy_call *call = j->call;
@@ -298,7 +310,7 @@ static int run(struct job *j, struct engine *e, const struct local_volumes *own)
     for (size_t i = 0; rc == 0 && call->sources[i]; i++) {
         j->volumes[j->count++] =
             (struct volume){.source = call->sources[i],
-                            .beside = call->clone[0] ? call->clone : call->sources[i],
+                            .beside = place_of(j, i),
                             .never_used = call->never_used >> i & 1,
                             .parent_fd = -1};
         rc = open_volume(j, own, &j->volumes[i]);
@@ -324,6 +336,7 @@ int volume_copy_step(struct engine *e, const struct local_volumes *own,
                     .out = out,
                     .err = &out->err,
                     .id = str_hash_stable(str_of(call->id))};
+    arena_init(&j.arena, 2 * VOLUME_COPY_MAX_SOURCES * PATH_MAX);
     const int rc = run(&j, e, own);
     if (rc == 0 || check_wanted(&j) == 0)
         return rc;

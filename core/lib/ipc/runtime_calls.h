@@ -168,7 +168,8 @@
       MEMBER(type, .optional = true), MEMBER(source, .optional = true),                            \
       MEMBER(options, .optional = true))                                                           \
     X(volume_copy_call, MEMBER(action, .max = VOLUME_COPY_SWEEP), MEMBER(id), MEMBER(sources),     \
-      MEMBER(never_used), MEMBER(clone), MEMBER(encrypt), MEMBER(keep), MEMBER(pods),              \
+      MEMBER(never_used), MEMBER(elsewhere), MEMBER(clone), MEMBER(encrypt), MEMBER(keep),         \
+      MEMBER(pods),                                                                                \
       MEMBER(max_pause_ms), MEMBER(directory), MEMBER(kept), MEMBER_CHECK(check_volume_copy))      \
     X(replica_call, MEMBER(action, .max = REPLICA_ACTIONS - 1), MEMBER(name), MEMBER(directory),   \
       MEMBER(port), MEMBER(device_bytes), MEMBER(size_bytes), MEMBER(state),                       \

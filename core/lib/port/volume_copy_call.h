@@ -39,6 +39,7 @@ struct volume_copy_call {
     const char *id;             /* hex digits */
     const char *const *sources; /* paths of volumes that were created for claims */
     uint64_t never_used;        /* bit i: source i counts as empty while it does not exist */
+    uint64_t elsewhere;         /* bit i: its copy lies in `directory`, a directory of volumes */
     const char *clone;          /* "", or the volume that the one copy lies beside and becomes */
     bool encrypt;               /* also the copy of a source that is in clear text */
     int64_t keep[DISK_UNITS];   /* what must stay free of the system disk */

@@ -43,6 +43,7 @@ struct node {
     struct policies *policies;
     struct pulls *pulls;
     struct registration *registration;
+    struct replicas *replicas;
     struct routes *routes;
     struct server *server;
     struct silent_peers *silent_peers;

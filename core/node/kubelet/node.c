@@ -29,6 +29,7 @@
 #include "node/kubelet/network/silent_peers.h"
 #include "node/kubelet/plugins/plugins.h"
 #include "node/kubelet/probes/action.h"
+#include "node/kubelet/replicas/replicas.h"
 #include "node/kubelet/resources/eviction.h"
 #include "node/kubelet/resources/image_gc.h"
 #include "node/kubelet/resources/limits.h"
@@ -258,6 +259,7 @@ static void on_connected(void *ctx)
     network_lost(n->network);
     volume_space_refresh(n->volume_space);
     volume_copies_connected(n->volume_copies);
+    replicas_connected(n->replicas);
     read_state(n);
 }
 
@@ -398,6 +400,8 @@ static int start_parts(struct node *n)
     if (rc == 0)
         rc = volume_jobs_new(n, &n->volume_jobs);
     if (rc == 0)
+        rc = replicas_new(n, &n->replicas);
+    if (rc == 0)
         rc = cloud_new(n, &n->cloud);
     if (rc == 0)
         rc = network_new(n, &n->network);
@@ -511,6 +515,8 @@ void node_free(struct node *n)
     image_gc_free(n->image_gc);
     actions_free(n->actions);
     sources_free(n->sources);
+    replicas_free(n->replicas);
+    n->replicas = NULL;
     volume_copies_free(n->volume_copies);
     volume_keys_free(n->volume_keys);
     volume_space_free(n->volume_space);

@@ -12,6 +12,7 @@
 #include "lib/port/data_disk.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/pod.h"
+#include "node/kubelet/replicas/replicas.h"
 #include "node/kubelet/server/repair_int.h"
 #include "node/kubelet/volumes/deleted.h"
 #include "node/kubelet/volumes/disks.h"
@@ -201,8 +202,9 @@ static void unpacked(void *ctx, const struct operation_result *result)
 static void unpack(void *ctx)
 {
     struct repair *r = ctx;
-    const struct node *n = r->server->node;
-    if (json_get(r->arguments, "encrypted") && volume_keys_are_awaited(n->volume_keys))
+    struct node *n = r->server->node;
+    if ((json_get(r->arguments, "encrypted") && volume_keys_are_awaited(n->volume_keys)) ||
+        !replicas_make_room(n, r->importing))
         loop_timer_set(n->loop, &r->key_timer, VOLUME_KEYS_POLL_MS);
     else
         repair_request(r, OPERATION_UNPACK_VOLUME, r->archive_fd, unpacked);
@@ -222,7 +224,7 @@ static int check_unused(const struct repair *r, const char *volume, struct err *
         return err_set(err, E_CONFLICT, "another import into this volume is in progress");
     if (volume_jobs_is_restoring(r->server->node->volume_jobs, volume))
         return err_set(err, E_CONFLICT, "a backup is being restored into this volume");
-    return 0;
+    return replicas_has(r->server->node, volume) ? replicas_check_usable(r->server->node, volume, err) : 0;
 }
 
 void repair_import_volume(struct repair *r)
@@ -237,7 +239,7 @@ void repair_import_volume(struct repair *r)
         return;
     }
     r->importing = volume;
-    if (volume_keys_encryption(r->server->node, NULL))
+    if (volume_keys_encryption(r->server->node, NULL) && !replicas_has(r->server->node, volume))
         json_set_cstr(&r->arena, r->arguments, "encrypted", "true");
     r->archive_fd = fd;
     loop_timer_init(&r->key_timer, unpack, r);

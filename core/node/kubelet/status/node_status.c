@@ -25,6 +25,7 @@
 #include "node/kubelet/status/register.h"
 #include "node/kubelet/volumes/volume_space.h"
 #include "kube/volume/attachment.h"
+#include "kube/volume/replicated.h"
 #include "kube/volume/storage.h"
 #include "kube/volume/volume_encryption.h"
 
@@ -47,6 +48,9 @@ struct json *node_object(struct node *n, struct arena *a)
     if (n->o.volumes_dir[0])
         json_set_cstr(a, json_object_at(a, meta, "annotations"), STORAGE_NODE_ENCRYPTS,
                       json_path_bool(n->o.settings, "storage.encrypt", false) ? "true" : "false");
+    if (n->o.volumes_dir[0])
+        json_set_cstr(a, json_object_at(a, meta, "annotations"), REPLICATED_NODE_SUPPORT,
+                      arena_printf(a, "keelson://%s", n->o.version));
     json_set_cstr(a, json_object_at(a, meta, "annotations"), NODE_FAST_FAILOVER,
                   json_path_bool(n->o.settings, "pods.offline_restart", false) ? "" : n->o.os_image);
     if (n->o.cluster_dns.family)

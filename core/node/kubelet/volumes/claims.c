@@ -4,12 +4,14 @@
  */
 #include "node/kubelet/context.h"
 #include "node/kubelet/pod.h"
+#include "node/kubelet/replicas/replicas.h"
 #include "node/kubelet/server/server.h"
 #include "node/kubelet/volumes/disks.h"
 #include "node/kubelet/volumes/sources.h"
 #include "node/kubelet/volumes/volume_jobs.h"
 #include "node/kubelet/volumes/volume_keys.h"
 #include "node/kubelet/volumes/volumes_int.h"
+#include "kube/volume/replicated.h"
 #include "kube/volume/storage.h"
 #include "kube/volume/volume_backup.h"
 #include "kube/volume/volume_encryption.h"
@@ -205,6 +207,13 @@ void claims_set_up(struct step *s, struct volume *v, const struct json *source)
         return;
     }
     const char *persistent = json_path_cstr(volume, "metadata.name");
+    if (storage_is_replicated(volume) && replicas_check_usable(s->pod->node, persistent, &err) < 0) {
+        node_text_set(&v->persistent, persistent);
+        s->pod->volumes->stale = true;
+        if (!v->recalled)
+            volume_fail(v, err.text);
+        return;
+    }
     if (once_a_pod(claim) && other_user(s->pod, persistent, NULL)) {
         volume_fail(v, "volume uses the ReadWriteOncePod access mode and is already in use by another pod");
         return;

@@ -8,6 +8,7 @@
 #include "kube/volume/volume_encryption.h"
 #include "lib/base/limits.h"
 #include "lib/port/deleted_volume_metadata.h"
+#include "node/kubelet/replicas/replicas.h"
 #include "node/kubelet/volumes/deleted_int.h"
 
 enum { CLEANUP_FIRST_MS = 10 * 1000, CLEANUP_MAX_MS = 3600 * 1000 };
@@ -134,7 +135,7 @@ static void add_metadata(struct arena *a, struct json *record, const struct json
         json_set(a, record, "metadata", metadata);
 }
 
-void deleted_volumes_keep(struct deleted_volumes *d, const struct json *volume,
+void deleted_volumes_keep(struct deleted_volumes *d, const struct json *volume, const char *copy,
                           runtime_done_fn *done, void *ctx)
 {
     static const char *const members[][2] = {
@@ -149,16 +150,32 @@ void deleted_volumes_keep(struct deleted_volumes *d, const struct json *volume,
             json_set(&a, record, members[i][0], json_clone(&a, json_path(volume, members[i][1])));
     if (storage_is_encrypted(volume))
         json_set_bool(&a, record, "encrypted", true);
-    const char *path = storage_disk_id_of_volume(volume).n
-                           ? json_path_cstr(volume, "spec.local.path")
-                           : arena_printf(&a, "%s/%s", d->node->o.volumes_dir,
-                                          json_path_cstr(volume, "metadata.name"));
+    const char *path = copy;
+    if (copy)
+        json_set_bool(&a, record, "replicated", true);
+    else if (storage_disk_id_of_volume(volume).n)
+        path = json_path_cstr(volume, "spec.local.path");
+    else
+        path = arena_printf(&a, "%s/%s", d->node->o.volumes_dir,
+                            json_path_cstr(volume, "metadata.name"));
     if (strlen(node_json_text(&a, record)) > DELETED_VOLUME_RECORD_MAX_BYTES)
         record = json_new(&a, JSON_OBJECT);
     add_metadata(&a, record, volume);
     const char *text = node_json_text(&a, record);
     request(d, &(struct deleted_request){.action = DELETED_VOLUME_KEEP, .done = done, .ctx = ctx},
             str_of(path ? path : ""), a.failed ? "" : text);
+}
+
+bool deleted_volumes_may_keep(const struct deleted_volumes *d, const char *path)
+{
+    const struct deleted_disk *disk = deleted_disk_of(d, str_of(path));
+    const struct deleted_volume *v;
+    if (!disk || !disk->known)
+        return true;
+    LIST_EACH (v, &disk->volumes, link)
+        if (cstr_eq(v->path, path))
+            return true;
+    return false;
 }
 
 void deleted_volumes_purge(struct deleted_volumes *d, const char *path, runtime_done_fn *done,
@@ -320,7 +337,7 @@ void deleted_volumes_sync(struct deleted_volumes *d)
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_REQUEST_ARENA);
     const struct json *node = object_json(cache_get(n->self, "", n->o.node_name), &a);
-    const struct json *ready = storage_disks_of_node(&a, node);
+    const struct json *ready = replicas_and_data_disks(n, &a, node);
     const struct json *published = storage_deleted_volumes(&a, node);
     if (node && !a.failed && !node_is_offline(n) && cache_synced(d->volumes)) {
         follow_data_disks(d, ready);

@@ -28,8 +28,11 @@ void deleted_volumes_sync(struct deleted_volumes *d); /* at each tick */
 
 /* Whether a PersistentVolume is being deleted, and its directory is to be kept. */
 bool deleted_volumes_takes(const struct json *volume);
-void deleted_volumes_keep(struct deleted_volumes *d, const struct json *volume,
+/* copy: the directory of a replicated volume's copy, or NULL. */
+void deleted_volumes_keep(struct deleted_volumes *d, const struct json *volume, const char *copy,
                           runtime_done_fn *done, void *ctx);
+/* Also true while the deleted volumes of its disk are unknown. path: without a suffix. */
+bool deleted_volumes_may_keep(const struct deleted_volumes *d, const char *path);
 /* At the owner's request. path: with DELETED_VOLUME_SUFFIX. */
 void deleted_volumes_purge(struct deleted_volumes *d, const char *path, runtime_done_fn *done,
                            void *ctx);

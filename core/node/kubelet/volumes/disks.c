@@ -9,6 +9,7 @@
 #include "node/kubelet/volumes/deleted.h"
 #include "node/kubelet/volumes/volume_copy.h"
 #include "kube/volume/data_disks.h"
+#include "kube/volume/replicated.h"
 #include "kube/volume/storage.h"
 #include "kube/volume/volume_copy.h"
 #include "kube/volume/volume_path.h"
@@ -75,7 +76,7 @@ static bool may_need_job(const struct object *o)
     struct arena a CLEANUP_ARENA = {0};
     arena_init(&a, LIMIT_REQUEST_ARENA);
     const struct json *volume = o ? object_json(o, &a) : NULL;
-    return volume && ((o->deleting && has_finalizer(volume)) || !storage_annotation(volume, STORAGE_LOCAL_MADE).n ||
+    return volume && ((o->deleting && has_finalizer(volume) && !storage_is_replicated(volume)) || !storage_annotation(volume, STORAGE_LOCAL_MADE).n ||
                       storage_annotation(volume, STORAGE_CLONE_OF).n);
 }
 
@@ -176,7 +177,7 @@ static bool look(void *ctx, struct object *o)
     struct arena a CLEANUP_ARENA = {0};
     arena_init(&a, LIMIT_REQUEST_ARENA);
     struct json *volume = o->deleting && !disks_is_removing(d, o->name) ? object_json(o, &a) : NULL;
-    if (!volume || !has_finalizer(volume) ||
+    if (!volume || !has_finalizer(volume) || storage_is_replicated(volume) ||
         str_is(json_path_str(volume, "status.phase"), "Bound")) /* protected until its claim is gone */
         return true;
     bool keep = !str_is(json_path_str(volume, "spec.persistentVolumeReclaimPolicy"), "Delete");
@@ -189,7 +190,7 @@ static bool look(void *ctx, struct object *o)
     else if (keep || (data_disk.n && !cstr_eq(strrchr(path, '/') + 1, o->name)))
         let_go(j);
     else if (deleted_volumes_takes(volume))
-        deleted_volumes_keep(d->node->deleted_volumes, volume, removed, j);
+        deleted_volumes_keep(d->node->deleted_volumes, volume, NULL, removed, j);
     else
         rt->ops->volume_remove(rt->self, data_disk.n ? path : o->name, removed, j);
     return true;

@@ -1,6 +1,7 @@
 /* See replaced.h. */
 #include "node/kubelet/volumes/replaced.h"
 
+#include "kube/volume/replicated.h"
 #include "kube/volume/storage.h"
 #include "lib/base/field.h"
 #include "lib/base/limits.h"
@@ -174,7 +175,7 @@ int64_t replaced_keep_limit(struct node *n, const struct json *volume)
 {
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    if (!storage_annotation(volume, STORAGE_LOCAL_MADE).n)
+    if (!storage_annotation(volume, STORAGE_LOCAL_MADE).n || storage_is_replicated(volume))
         return INT64_MAX;
     return volume_space_keep_limit(n->volume_space, disks_volume_path(n, &a, volume),
                                    storage_volume_size(volume));

@@ -3,12 +3,14 @@
  * Until that is seen, the work is repeated with a back-off: a clone that exists is left as it is.
  */
 #include "kube/client/failing_keys.h"
+#include "kube/volume/replicated.h"
 #include "kube/volume/storage.h"
 #include "kube/volume/volume_copy.h"
 #include "lib/base/backoff.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "node/kubelet/context.h"
+#include "node/kubelet/replicas/replicas.h"
 #include "node/kubelet/status/events.h"
 #include "node/kubelet/volumes/deleted.h"
 #include "node/kubelet/volumes/disks.h"
@@ -18,7 +20,7 @@
 #define BY_SOURCE "clone-of"
 
 enum { RETRY_FIRST_MS = 5 * 1000, RETRY_MAX_MS = 30 * 60 * 1000 }; /* each try may pause pods */
-enum { RETRY_AFTER_PURGE_MS = 1000 };
+enum { RETRY_AFTER_PURGE_MS = 1000, REPLICA_POLL_MS = 1000 };
 
 struct volume_clones {
     struct node *node;
@@ -101,6 +103,10 @@ static void start(void *ctx)
     const char *source = source_of(volume);
     if (volume_keys_encryption(j->node, volume) && volume_keys_are_awaited(j->node->volume_keys)) {
         try_after(j, VOLUME_KEYS_POLL_MS);
+        return;
+    }
+    if (storage_is_replicated(volume) && replicas_check_usable(j->node, j->volume->name, NULL) < 0) {
+        try_after(j, REPLICA_POLL_MS); /* its record says why */
         return;
     }
     const struct volume_copy_request request = {.volumes = &source,

@@ -8,12 +8,14 @@
  * A live clone skips the pause. If all volumes are read live, the copy is ready at once.
  */
 #include "kube/volume/volume_copy.h"
+#include "kube/volume/replicated.h"
 #include "kube/volume/storage.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/port/crypto.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/pod.h"
+#include "node/kubelet/replicas/replicas.h"
 #include "node/kubelet/volumes/disks.h"
 #include "node/kubelet/volumes/volume_copy_int.h"
 #include "node/kubelet/volumes/volume_keys.h"
@@ -171,6 +173,8 @@ static int check_source(const struct node *n, const char *name, const struct jso
         return err_set(err, E_NOT_FOUND, "%s is being deleted", name);
     if (storage_annotation(volume, STORAGE_CLONE_OF).n)
         return err_set(err, E_UNAVAILABLE, "%s is a clone that has no data yet", name);
+    if (storage_is_replicated(volume) && replicas_check_usable(n, name, err) < 0)
+        return -E_UNAVAILABLE;
     return storage_copy_options(volume, ret_options, err);
 }
 
@@ -182,9 +186,12 @@ static void place(struct volume_copy *c, struct copied_volume *v, const struct j
     v->use = (struct volume_use){arena_str(a, use.path), arena_str(a, use.namespace),
                                  arena_str(a, use.claim)};
     v->live = live;
-    v->path = c->clone ? c->call.clone
-              : live   ? v->use.path.p
-                       : arena_printf(a, "%s" VOLUME_COPY_INFIX "%s", use.path.p, c->id);
+    if (c->clone || live)
+        v->path = c->clone ? c->call.clone : v->use.path.p;
+    else if (storage_is_replicated(volume))
+        v->path = arena_printf(a, "%s/%s" VOLUME_COPY_INFIX "%s", c->call.directory, v->name, c->id);
+    else
+        v->path = arena_printf(a, "%s" VOLUME_COPY_INFIX "%s", use.path.p, c->id);
     if (!a->failed && (c->clone || !live))
         v->directory = str_make(v->path, (size_t)(strrchr(v->path, '/') - v->path));
 }
@@ -201,6 +208,11 @@ static int add_source(struct volume_copy *c, struct copied_volume *v, const char
     const int rc = check_source(n, v->name, volume, &o, err);
     if (rc < 0)
         return a.failed ? err_set(err, E_NOMEM, "out of memory") : rc;
+    const bool is_elsewhere = storage_is_replicated(volume) && !c->clone;
+    if (is_elsewhere && !c->call.directory[0])
+        c->call.directory = arena_strdup(&c->arena, replicas_directory(n, v->name));
+    if (!c->call.directory)
+        return err_set(err, E_NOMEM, "out of memory");
     place(c, v, volume, o.live && !never_used); /* it may have no directory to read */
     if (!v->directory.n)
         return 0;
@@ -208,6 +220,7 @@ static int add_source(struct volume_copy *c, struct copied_volume *v, const char
     while (sources[at])
         at++;
     sources[at] = v->use.path.p;
+    c->call.elsewhere |= (uint64_t)is_elsewhere << at;
     c->call.never_used |= (uint64_t)never_used << at;
     if (o.max_pause_s && (!c->call.max_pause_ms || o.max_pause_s * 1000 < c->call.max_pause_ms))
         c->call.max_pause_ms = (uint32_t)o.max_pause_s * 1000;
@@ -232,6 +245,8 @@ static int describe(struct volume_copy *c, struct err *err)
                                         .kept = none};
     if (c->clone && !clone)
         rc = err_set(err, E_NOT_FOUND, "%s is not a local volume of this node", c->clone);
+    else if (storage_is_replicated(clone))
+        rc = replicas_check_usable(n, c->clone, err);
     for (size_t i = 0; rc == 0 && !c->arena.failed && i < c->count; i++)
         rc = add_source(c, &c->volumes[i], sources, err);
     if (!c->call.max_pause_ms)

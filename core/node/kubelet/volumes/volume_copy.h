@@ -4,7 +4,7 @@
  * The volumes are copied while their pods run. Then all pods that use any of them are frozen once,
  * what has changed is copied, and the pods are thawed. Copies are made one at a time, in order.
  *
- * A copy is a directory beside its volume, with the same owners, modes, modification times, links,
+ * A copy is a directory beside its volume, or beside a replicated volume's image, with the same owners, modes, modification times, links,
  * holes and extended attributes. Its inode numbers, ctimes and name differ each time. It borrows
  * free space of the disk, and does not count against the volume's quota.
  *
@@ -66,6 +66,8 @@ void volume_copies_connected(struct volume_copies *m); /* the runtime has starte
 bool volume_copies_hold_back(struct pod *p);
 /* Gives up the copies on the system disk. True: space is about to be freed there. */
 bool volume_copies_yield(struct volume_copies *m);
+/* A clone of that volume is waiting for its data. */
+bool volume_clones_need(const struct node *n, const char *source);
 /* The volume's directory must not be removed yet. */
 bool volume_copies_need(const struct node *n, const char *volume);
 

@@ -7,6 +7,7 @@
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "node/kubelet/context.h"
+#include "node/kubelet/replicas/replicas.h"
 #include "node/kubelet/volumes/volume_copy_int.h"
 #include "node/kubelet/volumes/volume_space.h"
 
@@ -96,7 +97,7 @@ bool copy_disks_sweep(struct volume_copies *m)
     if (!m->connected || m->sweeping || sweep(m, &a, n->o.volumes_dir))
         return true;
     const struct json *node = object_json(cache_get(n->self, "", n->o.node_name), &a);
-    for (const struct json *d = json_first(storage_disks_of_node(&a, node)); d; d = d->next)
+    for (const struct json *d = json_first(replicas_and_data_disks(n, &a, node)); d; d = d->next)
         if (sweep(m, &a, json_path_cstr(d, "path")))
             return true;
     if (!loop_timer_armed(&m->sweep_again))

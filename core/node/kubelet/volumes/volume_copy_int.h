@@ -72,6 +72,5 @@ void copy_disks_watch(struct volume_copies *m);
 /* ---- volume_clones.c ---- */
 int volume_clones_new(struct node *n, struct volume_clones **ret_clones) MUST_CHECK;
 void volume_clones_free(struct volume_clones *all); /* accepts NULL */
-bool volume_clones_need(const struct node *n, const char *source);
 
 #endif

@@ -1,9 +1,11 @@
 /* The jobs that change nothing: Check and List. See volume_jobs.h. */
 #include <stdlib.h>
 
+#include "kube/volume/replicated.h"
 #include "kube/volume/restore_point.h"
 #include "kube/volume/storage.h"
 #include "node/kubelet/context.h"
+#include "node/kubelet/replicas/replicas.h"
 #include "node/kubelet/volumes/disks.h"
 #include "node/kubelet/volumes/replaced.h"
 #include "node/kubelet/volumes/volume_jobs_int.h"
@@ -27,7 +29,8 @@ void volume_job_check(struct volume_job *j)
 {
     struct runtime *rt = j->node->runtime;
     const struct json *volume = volume_job_volume(j);
-    if (!volume || volume_keys_are_awaited(j->node->volume_keys)) {
+    if (!volume || volume_keys_are_awaited(j->node->volume_keys) ||
+        (storage_is_replicated(volume) && replicas_check_usable(j->node, j->volumes[0], NULL) < 0)) {
         volume_job_fail(j, -E_BUSY, "");
         return;
     }

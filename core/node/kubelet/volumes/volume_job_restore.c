@@ -1,8 +1,10 @@
 /* The restore of a volume, or of a part of it, and its undo. See volume_jobs.h. */
+#include "kube/volume/replicated.h"
 #include "kube/volume/restore_point.h"
 #include "kube/volume/storage.h"
 #include "node/kubelet/context.h"
 #include "node/kubelet/pod.h"
+#include "node/kubelet/replicas/replicas.h"
 #include "node/kubelet/server/server.h"
 #include "node/kubelet/volumes/disks.h"
 #include "node/kubelet/volumes/replaced.h"
@@ -135,8 +137,14 @@ static const struct json *take_volume(struct volume_job *j)
         volume_job_fail(j, -E_BUSY, "");
         return NULL;
     }
-    if (is_in_use(j, volume, &why)) {
+    if (is_in_use(j, volume, &why) ||
+        (storage_is_replicated(volume) && replicas_check_usable(j->node, j->volumes[0], &why) < 0)) {
         volume_job_end(j, "Pending", why.text);
+        return NULL;
+    }
+    if (!json_path_bool(j->members[0], "spec.restore.undo", false) &&
+        !replicas_make_room(j->node, j->volumes[0])) {
+        volume_job_fail(j, -E_BUSY, "");
         return NULL;
     }
     j->restoring = true;

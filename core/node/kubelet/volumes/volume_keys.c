@@ -2,6 +2,7 @@
 #include "node/kubelet/volumes/volume_keys.h"
 
 #include "kube/client/node_writer.h"
+#include "kube/volume/replicated.h"
 #include "kube/volume/storage.h"
 #include "kube/volume/volume_encryption.h"
 #include "lib/base/backoff.h"
@@ -9,6 +10,7 @@
 #include "lib/base/log.h"
 #include "lib/port/data_disk.h"
 #include "node/kubelet/context.h"
+#include "node/kubelet/replicas/replicas.h"
 #include "node/kubelet/status/events.h"
 #include "node/kubelet/volumes/disks.h"
 
@@ -43,12 +45,17 @@ enum runtime_encryption volume_keys_encryption(const struct node *n, const struc
 {
     if (storage_is_encrypted(volume))
         return RUNTIME_ENCRYPT_REQUIRED;
+    if (storage_is_replicated(volume))
+        return 0;
     return json_path_bool(n->o.settings, "storage.encrypt", false) ? RUNTIME_ENCRYPT_IF_NEW : 0;
 }
 
-/* The directory of volumes in which this one needs a key; empty if it needs none. */
+/* The directory of volumes in which this one needs a key; empty if it needs none. A replicated
+ * volume has its own, but its consistent copies need that of their disk. */
 static struct str directory_of(const struct node *n, struct arena *a, const struct json *volume)
 {
+    if (storage_is_replicated(volume) && storage_is_encrypted(volume))
+        return str_of(replicas_directory(n, json_path_cstr(volume, "metadata.name")));
     const char *path = disks_volume_path(n, a, volume), *slash = strrchr(path, '/');
     return slash && volume_keys_encryption(n, volume) ? str_make(path, (size_t)(slash - path))
                                                       : STR("");
@@ -83,7 +90,7 @@ static bool warn_claim(void *ctx, struct object *o)
     const struct object claim = {.namespace = json_path_cstr(ref, "namespace"),
                                  .name = json_path_cstr(ref, "name"),
                                  .uid = json_path_cstr(ref, "uid")};
-    if (!problem || !claim.name[0] || !(is_new || storage_is_encrypted(volume)))
+    if (!problem || !claim.name[0] || storage_is_replicated(volume) || !(is_new || storage_is_encrypted(volume)))
         return true;
     const char *message = arena_printf(&a, "%s on node %s: %s", problem->key.p,
                                        w->node->o.node_name, json_path_cstr(problem, "message"));

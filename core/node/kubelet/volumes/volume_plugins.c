@@ -2,6 +2,7 @@
 #include "node/kubelet/context.h"
 #include "node/kubelet/csi/csi.h"
 #include "node/kubelet/pod.h"
+#include "node/kubelet/replicas/replicas.h"
 #include "node/kubelet/sandbox.h"
 #include "node/kubelet/volumes/nfs.h"
 #include "node/kubelet/volumes/volumes_int.h"
@@ -55,7 +56,7 @@ bool volumes_tear_down(struct step *s)
 bool volumes_any_mounted(const struct pod *p)
 {
     for (size_t i = 0; i < p->volumes->count && !p->volumes->torn_down; i++)
-        if (p->volumes->at[i].plugin)
+        if (p->volumes->at[i].plugin || replicas_has(p->node, p->volumes->at[i].persistent))
             return true;
     return false;
 }
@@ -72,5 +73,5 @@ bool volumes_unmounted(const struct node *n)
     for (size_t i = 0; plugins[i]; i++)
         if (plugins[i]->has_node_mounts && plugins[i]->has_node_mounts(n))
             return false;
-    return true;
+    return !replicas_any_idle(n);
 }

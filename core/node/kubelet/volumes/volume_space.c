@@ -14,6 +14,7 @@
 #include "lib/base/str_buffer.h"
 #include "node/kubelet/admit.h"
 #include "node/kubelet/context.h"
+#include "node/kubelet/replicas/replicas.h"
 #include "node/kubelet/resources/allocation.h"
 #include "node/kubelet/status/events.h"
 #include "node/kubelet/status/register.h"
@@ -362,7 +363,8 @@ static void measure(struct disk *d, const char *directory)
         return;
     buf_init(&g.fields, LIMIT_BODY_BYTES);
     cache_each(s->volumes, add_grant, &g);
-    d->grants_unknown = !cache_synced(s->volumes) || g.fields.failed;
+    const bool has_all_copies = replicas_put_grants(s->node, directory, &g.fields);
+    d->grants_unknown = !cache_synced(s->volumes) || !has_all_copies || g.fields.failed;
     d->busy = true;
     d->outdated = d->invalid = false;
     d->began_ms = d->due_ms = now_ms;
@@ -389,6 +391,27 @@ static struct disk *data_disk(struct volume_space *s, struct str id)
     return d;
 }
 
+static void disk_free(void *disk)
+{
+    mem_free(((struct disk *)disk)->directory);
+    mem_free(disk);
+}
+
+/* One at a time: replicated volumes come and go. */
+static void forget_unmounted(struct volume_space *s, const struct json *disks)
+{
+    struct storage_disk unused;
+    struct map_iter it;
+    void *value;
+    for (map_iter_init(&s->data_disks, &it); map_iter_next(&s->data_disks, &it, NULL, &value);) {
+        const struct disk *d = value;
+        if (!d->busy && !storage_disk_by_id(disks, str_of(d->id), &unused)) {
+            disk_free(map_remove(&s->data_disks, str_of(d->id)));
+            return;
+        }
+    }
+}
+
 static void measure_all(void *ctx)
 {
     struct volume_space *s = ctx;
@@ -397,8 +420,10 @@ static void measure_all(void *ctx)
     if (!is_enabled(s) || !s->connected)
         return;
     measure(&s->system, s->node->o.volumes_dir);
-    for (const struct json *entry = json_first(storage_disks_of_node(&a, own_node(s, &a))); entry;
-         entry = entry->next) {
+    const struct json *disks = replicas_and_data_disks(s->node, &a, own_node(s, &a));
+    if (!a.failed)
+        forget_unmounted(s, disks);
+    for (const struct json *entry = json_first(disks); entry; entry = entry->next) {
         struct disk *d = data_disk(s, data_disk_id_of_directory(json_path_str(entry, "path")));
         if (d)
             measure(d, json_path_cstr(entry, "path"));
@@ -509,7 +534,7 @@ const char *volume_space_missing_data(const struct volume_space *s, struct arena
 {
     const char *claim = s->system.missing_claim;
     int64_t count = s->system.space.missing_count;
-    for (const struct json *entry = json_first(storage_disks_of_node(a, own_node(s, a))); entry;
+    for (const struct json *entry = json_first(replicas_and_data_disks(s->node, a, own_node(s, a))); entry;
          entry = entry->next) {
         const struct disk *d =
             map_get(&s->data_disks, data_disk_id_of_directory(json_path_str(entry, "path")));
@@ -552,12 +577,6 @@ int volume_space_new(struct node *n, struct cache *volumes, struct volume_space 
     }
     *ret_space = s;
     return 0;
-}
-
-static void disk_free(void *disk)
-{
-    mem_free(((struct disk *)disk)->directory);
-    mem_free(disk);
 }
 
 void volume_space_free(struct volume_space *s)

@@ -35,7 +35,7 @@ bool volumes_tear_down(struct step *s);
 /* For shutdown: every pod that has terminated is torn down, and no volume is staged without a pod
  * that uses it. Volumes of pods that still run do not count. Takes a step for each pod. */
 bool volumes_unmounted(const struct node *n);
-bool volumes_any_mounted(const struct pod *p); /* it has network or CSI volumes, or may have */
+bool volumes_any_mounted(const struct pod *p); /* it has network, CSI or replicated volumes, or may have */
 
 /* Its processes are frozen for a copy of a volume (volume_copy.h), or resume. */
 void volumes_set_paused(struct pod *p, bool paused);
