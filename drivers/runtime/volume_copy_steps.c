@@ -308,11 +308,10 @@ static int run(struct job *j, struct engine *e, const struct local_volumes *own)
     const struct volume_copy_call *call = j->call;
     int rc = 0;
     for (size_t i = 0; rc == 0 && call->sources[i]; i++) {
-        j->volumes[j->count++] =
-            (struct volume){.source = call->sources[i],
-                            .beside = place_of(j, i),
-                            .never_used = call->never_used >> i & 1,
-                            .parent_fd = -1};
+        j->volumes[j->count++] = (struct volume){.source = call->sources[i],
+                                                 .beside = place_of(j, i),
+                                                 .never_used = call->never_used >> i & 1,
+                                                 .parent_fd = -1};
         rc = open_volume(j, own, &j->volumes[i]);
     }
     if (rc == CLONE_EXISTS) {

@@ -76,8 +76,8 @@ void replica_stop_pods(struct replica *r, const struct json *object, const char 
         if (!stop)
             continue;
         *stop = (struct stop){r, p};
-        events_pod(p, NULL, "Warning", "Killing", "Killing the pod, which uses the replicated volume %s: %s",
-                   r->name, why);
+        events_pod(p, NULL, "Warning", "Killing",
+                   "Killing the pod, which uses the replicated volume %s: %s", r->name, why);
         pod_ref(p);
         r->pods_stopping++;
         n->runtime->ops->container_kill(n->runtime->self, p->uid, SIGKILL, 0, stopped, stop);

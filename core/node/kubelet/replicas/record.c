@@ -112,8 +112,8 @@ static const char *message_of(const struct replica *r, struct arena *a)
     if (r->device.link != DRBD_UNCONFIGURED && r->device.disk == DRBD_DISKLESS)
         return "its disk has failed";
     if (r->connect_backoff.failures >= FAILED_CONNECTS)
-        return arena_printf(a, "DRBD refuses to connect on port %u; the kernel's log has the reason",
-                            r->port);
+        return arena_printf(
+            a, "DRBD refuses to connect on port %u; the kernel's log has the reason", r->port);
     return "";
 }
 
@@ -195,7 +195,8 @@ static void key_fetched(void *ctx, const struct client_reply *reply)
     explicit_bzero(key, sizeof key);
     if (r->has_key)
         r->key_failure = (struct err){0};
-    r->key_retry_ms = r->has_key ? 0 : replica_now_ms(r) + (r->key_retry_ms ? KEY_RETRY_MS : RETRY_MS);
+    r->key_retry_ms =
+        r->has_key ? 0 : replica_now_ms(r) + (r->key_retry_ms ? KEY_RETRY_MS : RETRY_MS);
     replica_wake(r);
 }
 

@@ -75,7 +75,8 @@ void replica_free(struct replica *r)
 
 /* ---- records ---- */
 
-/* A port's former device goes first. One without a name is taken for the record's. */
+/* A port's former device goes first. One without a name is the record's, unless
+ * REPLICA_INSPECT says otherwise. */
 static bool take_record(void *ctx, struct object *o)
 {
     struct replicas *m = ctx;
@@ -265,8 +266,8 @@ int replicas_check_usable(const struct node *n, const char *volume, struct err *
         why = r->files.failure.text;
     else if (primary[0] && !cstr_eq(primary, n->o.node_name))
         why = arena_printf(&a, "node %s still has it%s%s", primary, why[0] ? "; " : "", why);
-    return err_set(err, E_UNAVAILABLE, "the replicated volume %s is not ready on node %s%s%s", volume,
-                   n->o.node_name, why && why[0] ? ": " : "", why ? why : "");
+    return err_set(err, E_UNAVAILABLE, "the replicated volume %s is not ready on node %s%s%s",
+                   volume, n->o.node_name, why && why[0] ? ": " : "", why ? why : "");
 }
 
 bool replicas_any_idle(const struct node *n)

@@ -33,7 +33,8 @@ const char *replicas_directory(const struct node *n, const char *volume);
 /* The Node's data disks (kube/volume/data_disks.h), and the file system of each usable volume. */
 const struct json *replicas_and_data_disks(const struct node *n, struct arena *a,
                                            const struct json *node);
-/* Appends the copies in that directory as grants (lib/port/disk_space.h). False: they are unknown. */
+/* Appends the copies in that directory as grants (lib/port/disk_space.h). False: they are unknown.
+ */
 bool replicas_put_grants(const struct node *n, const char *directory, struct buf *fields);
 
 /* For shutdown: whether a device is configured that no pod uses. */

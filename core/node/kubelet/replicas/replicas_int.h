@@ -33,8 +33,8 @@ struct replica {
     struct replicas *all;
     struct loop_task task;
     uint16_t port;
-    char name[REPLICA_NAME_BYTES]; /* empty for a device that no record has named */
-    char *directory;               /* NULL until its disk has been seen */
+    char name[REPLICA_NAME_BYTES];  /* empty for a device that no record has named */
+    char *directory;                /* NULL until its disk has been seen */
     bool disk_is_ready, is_deleted; /* as last seen */
 
     /* The record. */
@@ -101,8 +101,8 @@ static inline int64_t replica_now_ms(const struct replica *r)
 /* ---- replicas.c ---- */
 struct replica *replica_find(const struct replicas *m, const char *volume);
 void replica_wake(struct replica *r);
-void replica_free(struct replica *r);     /* no call to the runtime may be pending */
-void replicas_hurry(struct replicas *m);  /* polls more often for a while */
+void replica_free(struct replica *r);    /* no call to the runtime may be pending */
+void replicas_hurry(struct replicas *m); /* polls more often for a while */
 struct json *replica_object(const struct replica *r, struct arena *a); /* its record, or NULL */
 
 /* ---- sync.c ---- */

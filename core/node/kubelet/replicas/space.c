@@ -28,7 +28,8 @@ void replica_locate(struct replica *r, struct arena *a, const struct json *objec
         r->directory = mem_strndup(disk.path.p, disk.path.n);
         r->inspect_ms = 0;
     }
-    if (is_ready != r->disk_is_ready || r->is_deleted != (json_path_str(object, "spec.deletion").n > 0))
+    if (is_ready != r->disk_is_ready ||
+        r->is_deleted != (json_path_str(object, "spec.deletion").n > 0))
         r->inspect_ms = 0;
     if (r->is_deleted && !json_path_str(object, "spec.deletion").n && r->presence == REPLICA_ABSENT)
         r->presence = REPLICA_UNREADABLE; /* it may be among the deleted volumes */

@@ -358,6 +358,8 @@ void replica_perform(struct replica *r, struct arena *a, const struct json *obje
         (step == lane->step && replica_now_ms(r) < lane->retry_ms))
         return;
     struct replica_call call = call_of(r, steps[step].action);
+    if (!object)
+        call.name = call.directory = "";
     if (!prepare(r, a, object, d, &call) || a->failed)
         return;
     lane->busy = true;

@@ -47,7 +47,8 @@ void replica_observe(struct replica *r, const struct drbd_status *device)
     if (drbd_is_connected(device))
         backoff_reset(&r->connect_backoff);
     if (r->rebuilding_ms && drbd_is_connected(device))
-        r->rebuilding_ms = device->disk == DRBD_UP_TO_DATE ? 0 : replica_now_ms(r) + REPLICA_DETECTION_MS;
+        r->rebuilding_ms =
+            device->disk == DRBD_UP_TO_DATE ? 0 : replica_now_ms(r) + REPLICA_DETECTION_MS;
 }
 
 /* A failed attempt to join counts as a failed disk for a while, so that no epochs are used up. */
@@ -100,6 +101,13 @@ static void sync_orphan(struct replica *r, struct arena *a)
         replica_perform(r, a, NULL, &(struct replica_decision){.step = replica_decide_orphan(&l)});
     else if (l.suspended_long && l.has_pods)
         replica_perform(r, a, NULL, &(struct replica_decision){.step = REPLICA_STEP_STOP_PODS});
+}
+
+/* A restore of the store has given the port of a forgotten volume to this one. */
+static void release_port(struct replica *r, struct arena *a)
+{
+    const struct replica_local l = {.device = r->device, .mounted = !r->unmounted};
+    replica_perform(r, a, NULL, &(struct replica_decision){.step = replica_decide_orphan(&l)});
 }
 
 static bool is_being_filled_or_cloned(const struct node *n, const char *volume)
@@ -179,7 +187,9 @@ void replica_sync(void *replica)
     replica_locate(r, &a, object);
     replica_fetch_key(r);
     const bool is_known = r->presence != REPLICA_UNREADABLE || r->unreadable.code;
-    if (is_known)
+    if (r->unreadable.code == E_EXISTS)
+        release_port(r, &a);
+    else if (is_known)
         decide(r, &a, object);
     /* A suspended primary must not wait for its disk to be read. */
     if (!r->devices.busy && !r->pods_stopping && replica_now_ms(r) >= r->inspect_ms &&

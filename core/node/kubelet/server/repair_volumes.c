@@ -224,7 +224,9 @@ static int check_unused(const struct repair *r, const char *volume, struct err *
         return err_set(err, E_CONFLICT, "another import into this volume is in progress");
     if (volume_jobs_is_restoring(r->server->node->volume_jobs, volume))
         return err_set(err, E_CONFLICT, "a backup is being restored into this volume");
-    return replicas_has(r->server->node, volume) ? replicas_check_usable(r->server->node, volume, err) : 0;
+    return replicas_has(r->server->node, volume)
+               ? replicas_check_usable(r->server->node, volume, err)
+               : 0;
 }
 
 void repair_import_volume(struct repair *r)

@@ -105,7 +105,8 @@ static void start(void *ctx)
         try_after(j, VOLUME_KEYS_POLL_MS);
         return;
     }
-    if (storage_is_replicated(volume) && replicas_check_usable(j->node, j->volume->name, NULL) < 0) {
+    if (storage_is_replicated(volume) &&
+        replicas_check_usable(j->node, j->volume->name, NULL) < 0) {
         try_after(j, REPLICA_POLL_MS); /* its record says why */
         return;
     }

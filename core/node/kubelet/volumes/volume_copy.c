@@ -189,7 +189,8 @@ static void place(struct volume_copy *c, struct copied_volume *v, const struct j
     if (c->clone || live)
         v->path = c->clone ? c->call.clone : v->use.path.p;
     else if (storage_is_replicated(volume))
-        v->path = arena_printf(a, "%s/%s" VOLUME_COPY_INFIX "%s", c->call.directory, v->name, c->id);
+        v->path =
+            arena_printf(a, "%s/%s" VOLUME_COPY_INFIX "%s", c->call.directory, v->name, c->id);
     else
         v->path = arena_printf(a, "%s" VOLUME_COPY_INFIX "%s", use.path.p, c->id);
     if (!a->failed && (c->clone || !live))

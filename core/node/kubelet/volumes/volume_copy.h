@@ -4,9 +4,10 @@
  * The volumes are copied while their pods run. Then all pods that use any of them are frozen once,
  * what has changed is copied, and the pods are thawed. Copies are made one at a time, in order.
  *
- * A copy is a directory beside its volume, or beside a replicated volume's image, with the same owners, modes, modification times, links,
- * holes and extended attributes. Its inode numbers, ctimes and name differ each time. It borrows
- * free space of the disk, and does not count against the volume's quota.
+ * A copy is a directory beside its volume, or beside a replicated volume's image, with the same
+ * owners, modes, modification times, links, holes and extended attributes. Its inode numbers,
+ * ctimes and name differ each time. It borrows free space of the disk, and does not count against
+ * the volume's quota.
  *
  * No copy outlives this process: the next one removes them all. So whatever still reads one after a
  * restart, such as a pod, must be stopped, and its result discarded.

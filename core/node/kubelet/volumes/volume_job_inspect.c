@@ -30,7 +30,8 @@ void volume_job_check(struct volume_job *j)
     struct runtime *rt = j->node->runtime;
     const struct json *volume = volume_job_volume(j);
     if (!volume || volume_keys_are_awaited(j->node->volume_keys) ||
-        (storage_is_replicated(volume) && replicas_check_usable(j->node, j->volumes[0], NULL) < 0)) {
+        (storage_is_replicated(volume) &&
+         replicas_check_usable(j->node, j->volumes[0], NULL) < 0)) {
         volume_job_fail(j, -E_BUSY, "");
         return;
     }

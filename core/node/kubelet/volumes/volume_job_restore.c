@@ -137,8 +137,8 @@ static const struct json *take_volume(struct volume_job *j)
         volume_job_fail(j, -E_BUSY, "");
         return NULL;
     }
-    if (is_in_use(j, volume, &why) ||
-        (storage_is_replicated(volume) && replicas_check_usable(j->node, j->volumes[0], &why) < 0)) {
+    if (is_in_use(j, volume, &why) || (storage_is_replicated(volume) &&
+                                       replicas_check_usable(j->node, j->volumes[0], &why) < 0)) {
         volume_job_end(j, "Pending", why.text);
         return NULL;
     }

@@ -90,7 +90,8 @@ static bool warn_claim(void *ctx, struct object *o)
     const struct object claim = {.namespace = json_path_cstr(ref, "namespace"),
                                  .name = json_path_cstr(ref, "name"),
                                  .uid = json_path_cstr(ref, "uid")};
-    if (!problem || !claim.name[0] || storage_is_replicated(volume) || !(is_new || storage_is_encrypted(volume)))
+    if (!problem || !claim.name[0] || storage_is_replicated(volume) ||
+        !(is_new || storage_is_encrypted(volume)))
         return true;
     const char *message = arena_printf(&a, "%s on node %s: %s", problem->key.p,
                                        w->node->o.node_name, json_path_cstr(problem, "message"));

@@ -534,8 +534,8 @@ const char *volume_space_missing_data(const struct volume_space *s, struct arena
 {
     const char *claim = s->system.missing_claim;
     int64_t count = s->system.space.missing_count;
-    for (const struct json *entry = json_first(replicas_and_data_disks(s->node, a, own_node(s, a))); entry;
-         entry = entry->next) {
+    for (const struct json *entry = json_first(replicas_and_data_disks(s->node, a, own_node(s, a)));
+         entry; entry = entry->next) {
         const struct disk *d =
             map_get(&s->data_disks, data_disk_id_of_directory(json_path_str(entry, "path")));
         count += d ? d->space.missing_count : 0;
