@@ -25,7 +25,7 @@ static int remove_table(uint8_t family, const char *name, struct err *err)
 static int remove_rules(const struct family *f, struct err *err)
 {
     static const char *const tables[] = {RULES_TABLE, RULES_TUNNEL_TABLE, RULES_POLICY_TABLES,
-                                         RULES_FIREWALL_TUNNEL_TABLE};
+                                         RULES_FIREWALL_TUNNEL_TABLE, RULES_REPLICA_TABLE};
     const struct rules_table no_services = {.scheduler = ""};
     struct err why = {0};
     int rc = ipvs_services_apply(f, &no_services, NULL, err);

@@ -4,6 +4,7 @@
 
 #define RULES_TABLE         "keelson" /* also in the bridge family */
 #define RULES_TUNNEL_TABLE  "keelson-tunnels"
+#define RULES_REPLICA_TABLE "keelson-replicas"
 #define RULES_POLICY_TABLES "keelson-policy-a", "keelson-policy-b"
 /* See port_filter.h. Only the second outlasts the supervisor. */
 #define RULES_FIREWALL_TABLE_PREFIX "keelson-firewall-"
