@@ -81,10 +81,11 @@ DEPENDENCIES = -MMD -MP $(addprefix -MT ,$(sort $@ $(abspath $@) $(patsubst $(CU
 # Three flavours of the same tree: what ships, what the tests run, what libFuzzer drives.
 CC_ship := $(CROSS)gcc -nostdinc -isystem $(M)/include -isystem $(GCC_INCLUDE)
 CFLAGS_ship := -O2 $(DEBUG_INFO) $(HARDENING_CFLAGS)
-# These folders are on the path of no API request and no pod, so their size matters more than their speed.
-COLD := $(addprefix core/,cmd/cli cmd/envtest machine controlplane/backup controlplane/join controlplane/store/backup \
-    kube/health kube/logs kube/maintenance kube/object_restore node/kubelet/replicas) \
-    $(addprefix drivers/,boot cleanup dev install repair replica restic)
+# These folders are on the path of no common API request and no plain pod, so their size matters more than their speed.
+COLD := $(addprefix core/,cmd/cli cmd/envtest machine kube/health kube/logs kube/maintenance kube/object_restore node/bgp) \
+    $(addprefix core/controlplane/,api/machine backup join manifests quarantine store/backup) \
+    $(addprefix core/controlplane/controllers/,scaling upgrade volumes) $(addprefix core/node/kubelet/,csi plugins replicas) \
+    $(addprefix drivers/,boot cleanup dev host install repair replica restic)
 $(foreach f,$(COLD),$(BUILD)/obj/$(f)/%.o): CFLAGS_ship += -Os
 # Not position-independent: relocating the sanitizers' tables would slow the start of every process.
 SANITIZED := -O1 -g1 -fno-pie -no-pie -fno-omit-frame-pointer -fsanitize=address,undefined -fno-sanitize-recover=undefined
