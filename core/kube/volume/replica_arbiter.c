@@ -351,7 +351,7 @@ static void decide_as_primary(const struct view *v, struct replica_decision *d)
         d->step = REPLICA_STEP_STOP_PODS;
     } else if (should_connect(v)) {
         d->step = REPLICA_STEP_CONNECT;
-    } else if (!l->mounted && !v->device->suspended && has_joined(v)) {
+    } else if ((!l->mounted || l->needs_mount) && !v->device->suspended && has_joined(v)) {
         d->step = REPLICA_STEP_MOUNT;
     }
     d->usable = !is_useless && !should_release(v) && l->mounted && !v->device->suspended &&

@@ -90,7 +90,8 @@ struct replica_local {
     struct replica_stored stored;   /* as last read; all zero without a copy */
     struct drbd_status device;
     uint64_t generation; /* REPLICA_FIELD_GENERATION */
-    bool mounted;
+    bool mounted;        /* at any size */
+    bool needs_mount;    /* although mounted: to grow, or for its directory or key */
     bool kept;           /* the absent copy is among the node's deleted volumes */
     bool has_pods;       /* a pod may still run code that uses the volume */
     bool suspended_long; /* for REPLICA_STOP_PODS_MS */
@@ -137,7 +138,8 @@ struct replica_decision {
 };
 
 /* new_id: a random number other than 0, which is the ID of an epoch that this call begins.
- * The record must not be older than one that an earlier call has had, or has written. */
+ * The record must not be older than one that an earlier call has had, or has written. `l` may be
+ * old, but is read after the last step has ended; only MOUNT and UNMOUNT may still be running. */
 struct replica_decision replica_decide(const struct replica_record *r,
                                        const struct replica_local *l, uint64_t new_id);
 /* For a device that no record names. Its files stay. */
