@@ -7,6 +7,7 @@
 #include "kube/health/volume_backups.h"
 #include "kube/health/workloads.h"
 #include "kube/machine_api/node_certificates.h"
+#include "kube/volume/replicated.h"
 #include "lib/codec/condition.h"
 #include "lib/codec/cron.h"
 #include "lib/codec/time.h"
@@ -25,6 +26,7 @@ const struct health_kind health_kinds[HEALTH_KINDS] = {
     [HEALTH_CONFIGURATIONS] = {GROUP, VERSION, "nodeconfigurations", "NodeConfiguration", false},
     [HEALTH_BACKUPS] = {GROUP, VERSION, "backups", "Backup", false},
     [HEALTH_VOLUME_RESTORES] = {GROUP, VERSION, "volumerestores", "VolumeRestore", false},
+    [HEALTH_REPLICATED_VOLUMES] = {GROUP, VERSION, "replicatedvolumes", "ReplicatedVolume", false},
     [HEALTH_DEPLOYMENTS] = {"apps", "apps/v1", "deployments", "Deployment", true},
     [HEALTH_STATEFUL_SETS] = {"apps", "apps/v1", "statefulsets", "StatefulSet", true},
     [HEALTH_DAEMON_SETS] = {"apps", "apps/v1", "daemonsets", "DaemonSet", true},
@@ -217,6 +219,35 @@ static void add_backup(struct health_cluster *c, const struct json *b)
     }
 }
 
+/* Without members, as with an external etcd, any other control plane node is enough. */
+static bool is_vital(const struct health_cluster *c, const char *node)
+{
+    if (c->voters)
+        return c->voters - 1 <= c->voters / 2 && json_get(c->members, node);
+    return json_count(c->control_planes) == 1 &&
+           cstr_eq(name_of(json_first(c->control_planes)), node);
+}
+
+static void add_replicated_volume(struct health_cluster *c, const struct json *v)
+{
+    const bool waiting = cstr_eq(phase_of(v), REPLICATED_WAITING);
+    if (json_path_str(v, "spec.deletion").n)
+        return;
+    for (const struct json *copy = json_first(json_path(v, "spec.copies")); copy; copy = copy->next)
+        if (!c->vital_holder && is_vital(c, json_path_cstr(copy, "node")))
+            c->vital_holder = arena_strdup(c->report.arena, json_path_cstr(copy, "node"));
+    /* One that waits is an outage, which others must not hide. */
+    if (waiting || (cstr_eq(phase_of(v), REPLICATED_DEGRADED) &&
+                    ++c->degraded_volumes <= HEALTH_NAMED_VOLUMES))
+        health_report_add(&c->report,
+                          about(HEALTH_REPLICATED_VOLUMES, v, true,
+                                waiting ? "Volume waiting" : "Volume degraded", NULL),
+                          "the replicated volume of the claim %s/%s is %s: %s",
+                          json_path_cstr(v, "spec.claim.namespace"),
+                          json_path_cstr(v, "spec.claim.name"), phase_of(v),
+                          json_path_cstr(v, "status.message"));
+}
+
 static void add_workload(struct health_cluster *c, enum health_kind_id kind, const struct json *w)
 {
     struct health_replicas replicas = {0};
@@ -280,6 +311,8 @@ void health_cluster_add(struct health_cluster *c, enum health_kind_id kind,
         add_backup(c, object);
     else if (kind == HEALTH_VOLUME_RESTORES)
         health_volume_restore_check(&c->report, object, &c->bad_restores);
+    else if (kind == HEALTH_REPLICATED_VOLUMES)
+        add_replicated_volume(c, object);
     else if (kind == HEALTH_SERVICES)
         add_service(c, object);
     else
@@ -419,6 +452,21 @@ static void check_last_backup(struct health_cluster *c)
                           forgotten ? remedy : "");
 }
 
+static void check_replicated_volumes(struct health_cluster *c)
+{
+    if (c->degraded_volumes > HEALTH_NAMED_VOLUMES)
+        health_report_add(
+            &c->report, about(HEALTH_REPLICATED_VOLUMES, NULL, true, "Volume degraded", NULL),
+            "%u more replicated volumes are Degraded: see kubectl get replicatedvolumes",
+            c->degraded_volumes - HEALTH_NAMED_VOLUMES);
+    if (c->vital_holder)
+        health_report_add(&c->report,
+                          about(HEALTH_REPLICATED_VOLUMES, NULL, false, "Manual failover", NULL),
+                          "%s has a copy of a replicated volume, and the cluster has no quorum "
+                          "without it, so failover is manual: use three control plane nodes",
+                          c->vital_holder);
+}
+
 void health_cluster_finish(struct health_cluster *c, int64_t ca_expiry_ms, int64_t own_expiry_ms)
 {
     struct health_report *r = &c->report;
@@ -438,6 +486,7 @@ void health_cluster_finish(struct health_cluster *c, int64_t ca_expiry_ms, int64
     if (c->listed[HEALTH_NODES] && !c->nodes)
         health_report_add(r, about(HEALTH_NODES, NULL, true, "No nodes", NULL),
                           "the cluster has no nodes");
+    check_replicated_volumes(c);
     check_membership(c);
     check_releases(c);
     check_virtual_ip(c);

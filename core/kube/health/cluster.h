@@ -11,7 +11,7 @@
 #include "kube/health/report.h"
 #include "lib/release/version.h"
 
-enum { HEALTH_NAMED_WORKLOADS = 50 }; /* the others are counted */
+enum { HEALTH_NAMED_WORKLOADS = 50, HEALTH_NAMED_VOLUMES = 20 }; /* the others are counted */
 
 enum health_kind_id {
     HEALTH_MEMBERS,
@@ -20,6 +20,7 @@ enum health_kind_id {
     HEALTH_CONFIGURATIONS,
     HEALTH_BACKUPS,
     HEALTH_VOLUME_RESTORES,
+    HEALTH_REPLICATED_VOLUMES,
     HEALTH_DEPLOYMENTS,
     HEALTH_STATEFUL_SETS,
     HEALTH_DAEMON_SETS,
@@ -37,7 +38,9 @@ struct health_cluster {
     struct health_report report;
     bool listed[HEALTH_KINDS]; /* set by the caller: it has added all objects of the kind */
 
-    unsigned voters, connected, nodes, unready_workloads, bad_restores, port_conflicts;
+    unsigned voters, connected, nodes, unready_workloads, bad_restores, degraded_volumes,
+        port_conflicts;
+    const char *vital_holder; /* has a copy of a replicated volume, and the API needs it; or NULL */
     const char *leader;
     struct json *disconnected, *upgrades;
     struct json *members, *virtual_ips; /* by name; the latter as health_virtual_ip returns them */

@@ -13,6 +13,7 @@ from typing import Any, Callable
 import hosts
 import incidents
 import pods
+import replicated_records
 from control import expect
 from hosts import OUTSIDE
 from observed import PATIENCE, POLL_SECONDS, Case, Observed
@@ -131,6 +132,18 @@ def missing_volume(h: Observed) -> None:
         h.wait_finding("Problem: node1: the data of the claim default/data is missing: restore")
         remedy()
         h.wait_healthy()
+
+
+def replicated_volume(h: Observed) -> None:
+    """The test writes the record."""
+    for phase in "Degraded", "Waiting":
+        replicated_records.write(h.api(), replicated_records.record("pvc-1", "node1", "other", phase, "start other"))
+        h.wait_finding(f"Problem: the replicated volume of the claim default/data is {phase}: start other$")
+        expect(f'keelson_health_problems{{kind="ReplicatedVolume",reason="Volume {phase.lower()}"}} 1' in h.api().text("/metrics/health"), phase)
+    for number in 1, 2:
+        replicated_records.write(h.api(), replicated_records.record(f"pvc-{number}", "node1", "other", port=61999 + number))
+    h.wait_finding("Note: node1 has a copy of a replicated volume.*failover is manual")
+    expect(h.health()[1].count("failover is manual") == 1, h.health())
 
 
 # ---- paths ----
@@ -380,6 +393,7 @@ FAULTS = [
     repaired("a deleted route", "node2", "ip route del 10.244.0.0/24"),
     repaired("disabled forwarding", "node2", "sysctl -w net.ipv4.ip_forward=0"),
 
+    Case("a replicated volume that is not healthy is named", replicated_volume, replicated_records.NO_CONTROLLER, nodes=1, in_sample=True),
     Case("an appliance's old kernel is named", old_kernel, nodes=1),
     Case("missing cgroup controllers are named", without_controllers, nodes=1),
     unmounted("a CA bundle", "mount -t tmpfs empty /etc/ssl", "umount /etc/ssl"),

@@ -176,11 +176,46 @@ static void a_removed_member_that_has_registered_again_is_named(void **state)
     expect_text(json_path_cstr(json_first(c.report.notes), "message"), "b was removed from");
 }
 
+static void many_degraded_volumes_are_counted_and_waiting_ones_named(void **state)
+{
+    (void)state;
+    const enum health_kind_id kind = HEALTH_REPLICATED_VOLUMES;
+    const struct json *problems = assess(kind, "status: {phase: Degraded}", 30, 0).problems;
+    assert_int_equal(json_count(problems), HEALTH_NAMED_VOLUMES + 1);
+    expect_text(json_path_cstr(problems->list.last, "message"), "10 more replicated volumes");
+    assert_int_equal(json_count(assess(kind, "status: {phase: Waiting}", 30, 0).problems), 30);
+    assert_null(json_first(assess(kind, "status: {phase: Provisioning}", 1, 0).problems));
+}
+
+static void failover_is_manual_if_quorum_needs_a_holder(void **state)
+{
+    (void)state;
+    for (unsigned voters = 1; voters <= 3; voters++)
+        for (unsigned on_member = 0; on_member <= 1; on_member++) {
+            struct health_cluster c;
+            health_cluster_init(&c, &arena, 0);
+            for (unsigned i = 0; i < voters; i++)
+                health_cluster_add(
+                    &c, HEALTH_MEMBERS,
+                    yaml(arena_printf(&arena, "{metadata: {name: m%u}, status: {role: Voter}}", i)),
+                    NULL);
+            health_cluster_add(&c, HEALTH_REPLICATED_VOLUMES,
+                               yaml(on_member ? "spec: {copies: [{node: w}, {node: m0}]}"
+                                              : "spec: {copies: [{node: w}, {node: x}]}"),
+                               NULL);
+            health_cluster_finish(&c, 0, 0);
+            expect_text(json_path_cstr(json_first(c.report.notes), "message"),
+                        on_member && voters < 3 ? "failover is manual" : "");
+        }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(findings_begin_at_the_thresholds_of_the_manual),
         cmocka_unit_test(the_excess_is_counted),
+        cmocka_unit_test(many_degraded_volumes_are_counted_and_waiting_ones_named),
+        cmocka_unit_test(failover_is_manual_if_quorum_needs_a_holder),
         cmocka_unit_test(the_failed_backups_of_one_namespace_hide_no_other),
         cmocka_unit_test(a_control_plane_node_that_is_no_member_is_named),
         cmocka_unit_test(a_removed_member_that_has_registered_again_is_named),
