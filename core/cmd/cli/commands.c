@@ -150,6 +150,7 @@ const struct cli_command cli_commands[] = {
      "Removes an appliance from the cluster and erases its state and local volumes.\n"
      "  --force                   despite the maintenance lock, and even if the cluster loses quorum\n"
      "                            or its last control plane node\n"
+     "  --erase-volumes NAME,...  also the last current copy of these replicated volumes\n"
      "  --keep-configuration      keep its keelson.yaml, so that it joins again\n"
      "  --no-wait                 return once the request is accepted\n"
      "  --timeout DURATION        how long to wait (default 1h; 0: no limit)\n"
@@ -304,6 +305,12 @@ const struct cli_command cli_commands[] = {
      "  --namespace NAME          of the claim (default: the context's); also -n"},
     {"volume", "purge", volume_purge_main, "CLAIM [FLAG...]",
      "Removes the data of a deleted local volume now.\n"
+     "  --namespace NAME          of the claim (default: the context's); also -n\n"
+     "  --yes                     do not ask for confirmation; also -y"},
+    {"volume", "promote", volume_promote_main, "CLAIM --node NODE [FLAG...]",
+     "Continues a waiting replicated volume from one node's copy, which may lack the last writes.\n"
+     "  --node NAME               the node whose copy is kept; the other copy is overwritten\n"
+     "  --timeout DURATION        how long to wait (default 2m; 0: no limit)\n"
      "  --namespace NAME          of the claim (default: the context's); also -n\n"
      "  --yes                     do not ask for confirmation; also -y"},
     {"pcap", "", pcap_main, "NODE FILE [FLAG...]",

@@ -57,6 +57,7 @@ int volume_export_main(int argc, char **argv);
 int volume_import_main(int argc, char **argv);
 int volume_undelete_main(int argc, char **argv);
 int volume_purge_main(int argc, char **argv);
+int volume_promote_main(int argc, char **argv);
 int volume_points_main(int argc, char **argv);
 int volume_restore_main(int argc, char **argv);
 int pcap_main(int argc, char **argv);

@@ -3,9 +3,11 @@
 #include "cmd/cli/repair.h"
 #include "kube/schema/printers/printers.h"
 #include "kube/volume/deleted_volumes.h"
+#include "kube/volume/replicated.h"
 #include "kube/volume/storage.h"
 #include "kube/volume/volume_path.h"
 #include "lib/codec/time.h"
+#include "lib/port/data_disk.h"
 #include "lib/port/deleted_volume.h"
 #include "lib/port/repair.h"
 #include "lib/port/replaced_volume.h"
@@ -49,11 +51,43 @@ static const char *names_of(struct arena *a, const struct json *image)
 /* ---- disk usage ---- */
 
 struct owners { /* arrays of objects; NULL if the user may not list them */
-    const struct json *volumes, *pods;
+    const struct json *volumes, *pods, *records;
+    const struct json *all_volumes; /* only in place of the records */
+    struct str node;
     const struct json *deleted; /* kube/volume/deleted_volumes.h */
     struct str directory;       /* of the volumes on the system disk */
     int64_t now_ms;
 };
+
+static const char *claim_in(struct arena *a, const struct json *reference)
+{
+    return arena_printf(a, "%s/%s", json_path_cstr(reference, "namespace"),
+                        json_path_cstr(reference, "name"));
+}
+
+static const struct json *named_like(const struct json *items, struct str path)
+{
+    const char *slash = memrchr(path.p, '/', path.n);
+    const struct str name =
+        slash ? str_make(slash + 1, (size_t)(path.p + path.n - slash - 1)) : path;
+    const struct json *item = json_first(items);
+    while (item && !str_eq(json_path_str(item, "metadata.name"), name))
+        item = item->next;
+    return item;
+}
+
+/* NULL: the directory is not that of a replicated volume. */
+static const char *claim_of_copy(struct arena *a, const struct owners *o, struct str path)
+{
+    const struct json *record = named_like(o->records, path);
+    const struct json *volume = named_like(o->all_volumes, path);
+    const struct json *copy = replicated_copy(record, o->node);
+    if (copy && str_eq(json_path_str(copy, "diskID"), data_disk_id_of_volume(path)))
+        return claim_in(a, json_path(record, "spec.claim"));
+    if (record)
+        return "(an orphaned copy)";
+    return storage_is_replicated(volume) ? claim_in(a, json_path(volume, "spec.claimRef")) : NULL;
+}
 
 static const char *claim_of(struct arena *a, const struct owners *o, struct str path)
 {
@@ -66,9 +100,11 @@ static const char *claim_of(struct arena *a, const struct owners *o, struct str 
     for (const struct json *v = json_first(o->volumes); v; v = v->next)
         if (str_is(path, storage_volume_path(a, v, o->directory)))
             return str_is(json_path_str(v, "status.phase"), "Bound")
-                       ? arena_printf(a, "%s/%s", json_path_cstr(v, "spec.claimRef.namespace"),
-                                      json_path_cstr(v, "spec.claimRef.name"))
+                       ? claim_in(a, json_path(v, "spec.claimRef"))
                        : "(no claim)";
+    const char *claim = claim_of_copy(a, o, path);
+    if (claim)
+        return claim;
     return o->volumes ? "(no PersistentVolume)" : "-";
 }
 
@@ -148,7 +184,7 @@ int disk_usage_main(int argc, char **argv)
     int rc = session_open(&s, &err);
     if (rc < 0)
         return session_finish(&s, rc, &err);
-    struct owners o = {0};
+    struct owners o = {.node = str_of(node)};
     struct json *object;
     if (session_get(&s, session_path(&s, "/api/v1/nodes/", node, ""), &object, &(struct err){0}) ==
         0) {
@@ -159,6 +195,9 @@ int disk_usage_main(int argc, char **argv)
     o.volumes = list_if_allowed(
         &s, session_path(&s, "/api/v1/persistentvolumes?labelSelector=" STORAGE_LOCAL_NODE "%3D",
                          node, ""));
+    o.records = list_if_allowed(&s, REPLICATED_VOLUMES_PATH);
+    if (s.status == 403)
+        o.all_volumes = list_if_allowed(&s, "/api/v1/persistentvolumes");
     o.pods = list_if_allowed(
         &s, session_path(&s, "/api/v1/pods?fieldSelector=spec.nodeName%3D", node, ""));
     rc = repair_print(&s, node, repair_path(&s, node, "diskusage", NULL),

@@ -18,6 +18,7 @@ struct power_action {
 struct power {
     const struct power_action *action;
     const char *node;
+    const char *erase_volumes; /* with commas between them; or NULL */
     bool yes, force, keep_configuration, no_wait;
     int64_t timeout_ms;
     const char *node_path, *machine_path;
@@ -146,6 +147,19 @@ static const struct power_action reset_action = {
     "reset", "will leave the cluster and erase its state, with all local volumes",
     "has left the cluster and is erasing its state", check_reset};
 
+/* There can be more of them than a message holds. */
+static int refuse_last_copies(const struct power *p, const struct json *first, struct err *err)
+{
+    terminal_line(stderr, "%s has the last current copy of these replicated volumes:", p->node);
+    for (const struct json *cause = first; cause; cause = cause->next)
+        terminal_line(stderr, "  %s (%s)", json_path_cstr(cause, "field"),
+                      json_path_cstr(cause, "message"));
+    return err_set(err, E_CONFLICT,
+                   "cannot reset node %s: wait until their other copies are current. To erase "
+                   "their data for good, name each with --erase-volumes NAME,...",
+                   p->node);
+}
+
 static int post(struct session *s, struct power *p, const char *query, struct err *err)
 {
     struct arena *a = s->arena;
@@ -158,6 +172,9 @@ static int post(struct session *s, struct power *p, const char *query, struct er
         json_set_bool(a, body, "force", true);
     if (p->keep_configuration)
         json_set_bool(a, body, "keepConfiguration", true);
+    for (struct str rest = str_of(p->erase_volumes), name;
+         p->erase_volumes && str_split(&rest, ',', &name);)
+        json_append(a, json_array_at(a, body, "eraseVolumes"), json_new_str(a, name));
     const struct session_request r = {
         .method = "POST",
         .path = arena_printf(a, "%s/%s%s", p->machine_path, p->action->name, query),
@@ -165,8 +182,10 @@ static int post(struct session *s, struct power *p, const char *query, struct er
     const int rc = session_request(s, &r, &status, err);
     if (rc == 0)
         p->request = json_path_cstr(status, "details.uid");
-    const struct json *hazard =
-        status_cause_find(a, buf_str(&s->body), STATUS_CAUSE_FORCE_REQUIRED);
+    const struct json *hazard = status_cause_find(a, buf_str(&s->body), STATUS_CAUSE_LAST_COPY);
+    if (rc < 0 && hazard)
+        return refuse_last_copies(p, hazard, err);
+    hazard = status_cause_find(a, buf_str(&s->body), STATUS_CAUSE_FORCE_REQUIRED);
     if (rc == 0 || !hazard)
         return rc;
     return err_set(err, -rc, "cannot %s node %s: %s. To proceed anyway, use --force",
@@ -220,8 +239,12 @@ static int power_main(const struct power_action *action, int argc, char **argv)
     const bool shuts_down = action == &shutdown_action;
     const char *timeout = NULL, *deadline = NULL;
     bool all = false;
-    const struct args_option options[] = {
-        {"--timeout", &timeout}, {shuts_down ? "--deadline" : NULL, &deadline}, {0}};
+    const struct args_option erase = {action == &reset_action ? "--erase-volumes" : NULL,
+                                      &p.erase_volumes};
+    const struct args_option options[] = {{"--timeout", &timeout},
+                                          shuts_down ? (struct args_option){"--deadline", &deadline}
+                                                     : erase,
+                                          {0}};
     const struct args_switch keep = {action == &reset_action ? "--keep-configuration" : NULL,
                                      &p.keep_configuration};
     const struct args_switch switches[] = {{"--yes", &p.yes},

@@ -33,7 +33,8 @@ int repair_download(struct session *s, const char *node, const char *path, const
 /* ---- volume.c ---- */
 
 struct volume_place {
-    const char *name, *node, *path;
+    const char *name, *node, *path; /* node: of a replicated volume, its primary */
+    bool replicated;
 };
 /* word: pv/NAME, pvc/NAME or the name of a claim. ns: NULL for that of the context. */
 int volume_find(struct session *s, const char *word, const char *ns, struct volume_place *ret_place,

@@ -4,6 +4,7 @@
 #include "cmd/cli/commands.h"
 #include "cmd/cli/input.h"
 #include "cmd/cli/repair.h"
+#include "kube/volume/replicated.h"
 #include "kube/volume/storage.h"
 #include "kube/volume/volume_encryption.h"
 #include "lib/codec/archive/decompress.h"
@@ -49,7 +50,8 @@ int volume_find(struct session *s, const char *word, const char *ns, struct volu
     if (!node[0] || !json_path_str(o, "spec.local.path").n)
         return err_set(err, E_INVALID, "%s is not a volume of the provisioner " STORAGE_LOCAL,
                        word);
-    *ret_place = (struct volume_place){name, node, json_path_cstr(o, "spec.local.path")};
+    *ret_place = (struct volume_place){name, node, json_path_cstr(o, "spec.local.path"),
+                                       storage_is_replicated(o)};
     return 0;
 }
 

@@ -3,6 +3,7 @@
 #include "cmd/cli/repair.h"
 #include "kube/volume/data_disks.h"
 #include "kube/volume/deleted_volumes.h"
+#include "kube/volume/replicated.h"
 #include "kube/volume/storage.h"
 #include "kube/volume/volume_encryption.h"
 #include "lib/codec/json_format.h"
@@ -173,6 +174,10 @@ static int create_volume(struct session *s, const struct undelete *u, struct err
     const struct deleted *d = &u->volume;
     struct arena *a = s->arena;
     const struct json *host = json_get(json_path(d->node, "metadata.labels"), STORAGE_HOSTNAME);
+    const bool replicated = json_path_bool(d->record, "replicated", false);
+    const char *path = replicated ? replicated_path(a, str_of(d->name),
+                                                    storage_annotation(d->node, STORAGE_LOCAL_PATH))
+                                  : d->path;
     const char *text = json_format_arena(
         a,
         "{\"apiVersion\":\"v1\",\"kind\":\"PersistentVolume\",\"metadata\":{\"name\":\"%s\","
@@ -185,12 +190,14 @@ static int create_volume(struct session *s, const struct undelete *u, struct err
         "\"namespace\":\"%s\",\"name\":\"%s\"},"
         "\"nodeAffinity\":{\"required\":{\"nodeSelectorTerms\":[{\"%s\":"
         "[{\"key\":\"%s\",\"operator\":\"In\",\"values\":[\"%s\"]}]}]}}}}",
-        d->name, d->node_name, u->size, d->path, u->ns, u->claim,
+        d->name, d->node_name, u->size, path, u->ns, u->claim,
         host ? "matchExpressions" : "matchFields", host ? STORAGE_HOSTNAME : STORAGE_NODE_NAME,
         host ? json_cstr(host) : d->node_name);
     struct json *volume = parse(a, text);
     if (volume && json_path_bool(d->record, "encrypted", false))
         json_set_cstr(a, json_path(volume, "metadata.annotations"), STORAGE_ENCRYPTED, "true");
+    if (volume && replicated)
+        json_set_cstr(a, json_path(volume, "metadata.annotations"), STORAGE_REPLICATED, "true");
     const struct str id = data_disk_id_of_volume(str_of(d->path));
     for (const struct json *disk = json_first(storage_disks_of_node(a, d->node)); disk && volume;
          disk = disk->next)

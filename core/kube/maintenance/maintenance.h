@@ -7,6 +7,7 @@
  *
  *   holders.c                   reads the holders from Upgrades and NodeMachines
  *   rule.c                      decides
+ *   volumes.c                   decides for replicated volumes (kube/volume/replicated.h)
  *   controlplane/controllers/nodes/maintenance.h     fills the state from caches, for controllers
  * to plan with controlplane/api/machine/lock.h          decides again on the store, in the
  * transaction of the request
@@ -48,6 +49,15 @@ struct maintenance_node {
     struct maintenance_causes causes;
 };
 
+/* Of a replicated volume that has data, and is not deleted. */
+struct maintenance_copy {
+    struct maintenance_copy *next;
+    const char *volume, *claim; /* the claim as NAMESPACE/NAME */
+    const char *node, *peer;
+    const char *disk_id; /* "": the system disk */
+    bool last;           /* by the record alone */
+};
+
 struct maintenance {
     /* Set by the caller. */
     struct arena *arena;
@@ -61,6 +71,7 @@ struct maintenance {
     unsigned voter_count; /* 0: an external etcd */
 
     struct maintenance_node *nodes;
+    struct maintenance_copy *copies;
     /* From the running Upgrade. */
     int64_t max_unavailable; /* below 1 means 1 */
     bool allow_quorum_loss;
@@ -102,5 +113,36 @@ const char *maintenance_check_two_members(const struct maintenance *m);
 bool maintenance_has_quorum_without(const struct maintenance *m, uint64_t id);
 /* As "a (Upgrade u), b (reset)"; "" if the lock is free. */
 const char *maintenance_holders(const struct maintenance *m);
+/* Whether the API is unavailable while the node is down. */
+bool maintenance_stops_api(const struct maintenance *m, const char *node);
+/* Never NULL, which would mean consent. */
+const char *maintenance_message(const struct maintenance *m, const char *fmt, ...)
+    PRINTF_LIKE(2, 3);
+
+/* ---- volumes.c ---- */
+
+/* Keeps no reference to the ReplicatedVolume. */
+void maintenance_add_volume(struct maintenance *m, const struct json *record);
+/* Also if the other copy is current, but its Node is deleted or is being reset. */
+bool maintenance_is_last_copy(const struct maintenance *m, const struct maintenance_copy *c);
+/* As "it has the last current copy of the replicated volume ..."; NULL if the node has none. */
+const char *maintenance_last_copies(const struct maintenance *m, const char *node);
+/* For a request that reboots the node or shuts it down: NULL if no volume suffers. It is part of
+ * maintenance_check only for an upgrade, as most configuration changes need no reboot. */
+const char *maintenance_check_volumes(const struct maintenance *m,
+                                      struct maintenance_request request);
+
+struct maintenance_erasure {
+    const char *node;         /* NULL: any */
+    const char *disk_id;      /* "": the system disk */
+    const struct json *named; /* the array of volumes that the owner gives up; or NULL */
+};
+
+/* Whether it would erase this copy, which is the last current one and is not named. */
+bool maintenance_erases(const struct maintenance *m, const struct maintenance_erasure *e,
+                        const struct maintenance_copy *c);
+/* NULL if it would erase no such copy; otherwise as maintenance_last_copies. */
+const char *maintenance_check_erasure(const struct maintenance *m,
+                                      const struct maintenance_erasure *e);
 
 #endif

@@ -1,8 +1,9 @@
 /*
- * A node may go down if both hold:
+ * A node may go down if all of these hold:
  *  1. The control plane works without it, and without the members that are down or hold the lock.
  *  2. It can take the lock. Workers share it, up to max_unavailable. A control plane node or a
  *     configuration change has it alone.
+ *  3. For an upgrade, its replicated volumes work without it (volumes.c).
  * The removal of a Member needs only the first: it is the remedy for a dead holder.
  */
 #include <stdarg.h>
@@ -12,9 +13,7 @@
 
 enum { NAMES_MAX = 10, MESSAGE_BYTES = 2048 };
 
-/* Never NULL, which would mean consent. */
-static const char *message(const struct maintenance *m, const char *fmt, ...) PRINTF_LIKE(2, 3);
-static const char *message(const struct maintenance *m, const char *fmt, ...)
+const char *maintenance_message(const struct maintenance *m, const char *fmt, ...)
 {
     char text[MESSAGE_BYTES];
     va_list args;
@@ -29,7 +28,7 @@ static const char *cause_name(const struct maintenance *m, const struct maintena
                               unsigned causes)
 {
     if (causes & MAINTENANCE_UPGRADE)
-        return n->upgrade ? message(m, "Upgrade %s", n->upgrade) : "upgrade";
+        return n->upgrade ? maintenance_message(m, "Upgrade %s", n->upgrade) : "upgrade";
     return causes & MAINTENANCE_CONFIGURATION ? "configuration change"
            : causes & MAINTENANCE_RESET       ? "reset"
            : causes & MAINTENANCE_REBOOT      ? "reboot"
@@ -77,7 +76,8 @@ static void count_other(struct others *o, const char *problem)
 static const char *describe_down(const struct maintenance *m, const struct maintenance_node *n,
                                  unsigned causes)
 {
-    return causes ? message(m, "%s is out of service (%s)", n->name, cause_name(m, n, causes))
+    return causes ? maintenance_message(m, "%s is out of service (%s)", n->name,
+                                        cause_name(m, n, causes))
                   : NULL;
 }
 
@@ -100,13 +100,14 @@ static struct others other_voters(const struct maintenance *m, const struct main
         if (v == own || (!n && v->connected)) /* its Member is deleted: it is about to leave */
             continue;
         if (!n)
-            count_other(&o, message(m, "%016llx is not connected", (unsigned long long)v->id));
+            count_other(
+                &o, maintenance_message(m, "%016llx is not connected", (unsigned long long)v->id));
         else if (!v->connected)
-            count_other(&o, message(m, "%s is not connected", n->name));
+            count_other(&o, maintenance_message(m, "%s is not connected", n->name));
         else if (removal)
             count_other(&o, lost ? NULL : describe_down(m, n, n->causes.down));
         else if (v->lagging)
-            count_other(&o, message(m, "%s has not caught up", n->name));
+            count_other(&o, maintenance_message(m, "%s has not caught up", n->name));
         else
             count_other(&o, describe_down(m, n, all_causes(n)));
     }
@@ -150,18 +151,20 @@ static const char *check_quorum(const struct maintenance *m, const struct mainte
     if (is_quorum(o.available, voters))
         return NULL;
     if (leaves)
-        return message(m,
-                       "only %u of the other %u voting members are available, so the cluster would "
-                       "lose quorum: member %s. Wait for it, or repair or remove it first",
-                       o.available, o.count, o.problem);
+        return maintenance_message(
+            m,
+            "only %u of the other %u voting members are available, so the cluster would "
+            "lose quorum: member %s. Wait for it, or repair or remove it first",
+            o.available, o.count, o.problem);
     if (cause == MAINTENANCE_REBOOT || cause == MAINTENANCE_SHUTDOWN)
-        return message(m,
-                       "the cluster loses quorum until this node has started again: only %u of %u "
-                       "voting members remain available%s%s",
-                       o.available, voters, o.problem ? ", and " : "", o.problem ? o.problem : "");
+        return maintenance_message(
+            m,
+            "the cluster loses quorum until this node has started again: only %u of %u "
+            "voting members remain available%s%s",
+            o.available, voters, o.problem ? ", and " : "", o.problem ? o.problem : "");
     if (o.problem)
-        return message(m, "its %s would lose quorum: member %s",
-                       cause == MAINTENANCE_UPGRADE ? "reboot" : "restart", o.problem);
+        return maintenance_message(m, "its %s would lose quorum: member %s",
+                                   cause == MAINTENANCE_UPGRADE ? "reboot" : "restart", o.problem);
     return cause == MAINTENANCE_UPGRADE && !m->allow_quorum_loss ? two_members : NULL;
 }
 
@@ -176,7 +179,8 @@ static const char *check_api_servers(const struct maintenance *m, const struct m
     if (!o.count)
         return check_only_control_plane(cause);
     return o.available ? NULL
-                       : message(m, "it is the last control plane node in service: %s", o.problem);
+                       : maintenance_message(m, "it is the last control plane node in service: %s",
+                                             o.problem);
 }
 
 static const char *check_control_plane(const struct maintenance *m,
@@ -193,6 +197,12 @@ static const char *check_control_plane(const struct maintenance *m,
         return NULL;
     /* A single replica has no Member if nobody can join it. */
     return m->voter_count ? check_only_control_plane(cause) : check_api_servers(m, n, cause);
+}
+
+bool maintenance_stops_api(const struct maintenance *m, const char *node)
+{
+    const struct maintenance_node *n = maintenance_find(m, node);
+    return n->control_plane && check_control_plane(m, n, MAINTENANCE_REBOOT);
 }
 
 /* ---- the lock ---- */
@@ -213,11 +223,12 @@ static struct holders holders_besides(const struct maintenance *m,
             continue;
         h.exclusive |= n->control_plane || (n->causes.held & MAINTENANCE_CONFIGURATION);
         if (h.count++ < NAMES_MAX && with_names)
-            h.names = message(m, "%s%s%s (%s)", h.names, h.names[0] ? ", " : "", n->name,
-                              cause_name(m, n, all_causes(n)));
+            h.names = maintenance_message(m, "%s%s%s (%s)", h.names, h.names[0] ? ", " : "",
+                                          n->name, cause_name(m, n, all_causes(n)));
     }
     if (h.count > NAMES_MAX && with_names)
-        h.names = message(m, "%s and %lld more", h.names, (long long)h.count - NAMES_MAX);
+        h.names =
+            maintenance_message(m, "%s and %lld more", h.names, (long long)h.count - NAMES_MAX);
     return h;
 }
 
@@ -234,18 +245,23 @@ static const char *check_lock(const struct maintenance *m, const struct maintena
     const bool shared =
         !h.exclusive && !n->control_plane && request.cause != MAINTENANCE_CONFIGURATION;
     if (unfinished)
-        return message(m, "its %s has not finished", cause_name(m, n, unfinished));
+        return maintenance_message(m, "its %s has not finished", cause_name(m, n, unfinished));
     if (!h.count || (shared && h.count < m->max_unavailable))
         return NULL;
-    return message(m, "%s by %s",
-                   shared && request.cause == MAINTENANCE_UPGRADE ? "spec.maxUnavailable is used up"
-                                                                  : "the maintenance lock is held",
-                   holders_besides(m, n, request.drained, true).names);
+    return maintenance_message(m, "%s by %s",
+                               shared && request.cause == MAINTENANCE_UPGRADE
+                                   ? "spec.maxUnavailable is used up"
+                                   : "the maintenance lock is held",
+                               holders_besides(m, n, request.drained, true).names);
 }
 
 const char *maintenance_check(const struct maintenance *m, struct maintenance_request request)
 {
     const struct maintenance_node *n = maintenance_find(m, request.node);
     const char *why = n->control_plane ? check_control_plane(m, n, request.cause) : NULL;
-    return why || request.cause == MAINTENANCE_REMOVAL ? why : check_lock(m, n, request);
+    if (why || request.cause == MAINTENANCE_REMOVAL)
+        return why;
+    why = check_lock(m, n, request);
+    return why || request.cause != MAINTENANCE_UPGRADE ? why
+                                                       : maintenance_check_volumes(m, request);
 }

@@ -8,6 +8,8 @@
 /* The request would succeed with ?plain=true, or with "force": true. */
 #define STATUS_CAUSE_PLAIN_REQUIRED "PlainRequired"
 #define STATUS_CAUSE_FORCE_REQUIRED "ForceRequired"
+/* One for each volume that eraseVolumes must name: `field` is its name, and `message` its claim. */
+#define STATUS_CAUSE_LAST_COPY "LastCurrentCopy"
 
 /* The details of a Status whose only cause has this reason and this message. */
 struct json *status_cause_details(struct arena *a, const char *reason, const char *message);

@@ -50,6 +50,7 @@ int reset_record(struct reset *r, const struct json *request, struct err *err)
     buf_init(&text, RECORD_MAX_BYTES - 2);
     struct json *record = json_clone(&a, request);
     json_remove(record, "user");
+    json_remove(record, "eraseVolumes");
     json_write(&text, record);
     if (a.failed || text.failed)
         return err_set(err, E_NOMEM, "out of memory");

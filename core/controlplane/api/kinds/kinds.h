@@ -16,6 +16,8 @@ extern const struct kind kind_api_service, kind_pod, kind_deployment, kind_repli
     kind_custom_resource_definition, kind_mutating_webhooks, kind_validating_webhooks,
     kind_admission_policy, kind_admission_binding, kind_resource_quota;
 
+/* In machine/lock.c. Warns if the Node has the last current copy of a replicated volume. */
+int machine_lock_remove_node(struct write *w);
 extern const struct kind kind_certificate_revocation; /* in machine/ */
 extern const struct kind kind_node_configuration, kind_upgrade; /* in machine/ */
 extern const struct kind kind_key_rotation, kind_notifier;

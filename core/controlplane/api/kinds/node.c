@@ -135,4 +135,5 @@ const struct kind kind_node = {
     .prepare_update = prepare,
     .validate = validate,
     .validate_update = validate_update,
+    .before_delete = machine_lock_remove_node,
 };

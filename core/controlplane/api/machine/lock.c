@@ -1,7 +1,9 @@
 /* See lock.h. */
 #include "controlplane/api/machine/lock.h"
 
+#include "controlplane/api/kinds/kinds.h"
 #include "controlplane/api/machine/machine.h"
+#include "controlplane/api/machine/node_configuration.h"
 #include "controlplane/api/machine/quorum.h"
 #include "controlplane/api/server.h"
 #include "controlplane/api/status.h"
@@ -76,6 +78,7 @@ static struct maintenance load(struct write *w, const struct json *written)
     load_range(&l, RANGE("members"), maintenance_add_member);
     load_range(&l, RANGE("nodemachines"), maintenance_add_machine);
     load_range(&l, RANGE("upgrades"), maintenance_add_upgrade);
+    load_range(&l, RANGE("replicatedvolumes"), maintenance_add_volume);
     store_snapshot_release(l.snapshot);
     return m;
 }
@@ -147,12 +150,17 @@ static const char *name_of(const struct json *object)
     return json_path_cstr(object, "metadata.name");
 }
 
-const char *machine_lock_take(struct write *w, enum maintenance_cause cause)
+struct maintenance machine_lock_take(struct write *w)
 {
     const struct maintenance m = load(w, w->object);
     require_same_voters(w, &m);
     replace_lease(w, &m);
-    return maintenance_check(&m, (struct maintenance_request){name_of(w->object), cause, false});
+    return m;
+}
+
+struct maintenance machine_lock_state(struct write *w)
+{
+    return load(w, NULL);
 }
 
 void machine_lock_refresh(struct write *w)
@@ -241,4 +249,29 @@ int machine_lock_remove_member(struct write *w)
     if (w->a->failed)
         return fail_memory(w->r);
     return why ? fail_conflict(w->r, w->resource, w->name, why) : 0;
+}
+
+static bool note_found(void *ctx, struct store_value *v)
+{
+    (void)v;
+    *(bool *)ctx = true;
+    return false;
+}
+
+int machine_lock_remove_node(struct write *w)
+{
+    bool has_volumes = false;
+    if (node_configuration_each_stored(w->api, MACHINE_GROUP, "replicatedvolumes", note_found,
+                                       &has_volumes) < 0)
+        return fail_memory(w->r);
+    if (!has_volumes)
+        return 0;
+    const struct maintenance m = load(w, NULL);
+    const char *last = maintenance_last_copies(&m, name_of(w->old));
+    if (last)
+        request_warn(w->r,
+                     "node %s: %s. The data stays on its disk, and no pod can use it until the "
+                     "node has registered again",
+                     name_of(w->old), last);
+    return 0;
 }

@@ -14,9 +14,11 @@
 #include "controlplane/api/write.h"
 #include "kube/maintenance/maintenance.h"
 
-/* For the NodeMachine in w->object, which has a new spec.power: adds the lock to the write. Returns
- * what speaks against the request, or NULL. Out of memory fails the write's arena. */
-const char *machine_lock_take(struct write *w, enum maintenance_cause cause);
+/* For the NodeMachine in w->object, which has a new spec.power: adds the lock to the write, and
+ * returns the state after it. Out of memory fails the write's arena. */
+struct maintenance machine_lock_take(struct write *w);
+/* The stored state, for a write that takes no lock. */
+struct maintenance machine_lock_state(struct write *w);
 
 /* Adds the Lease of the stored holders to a write that has no object. */
 void machine_lock_refresh(struct write *w);

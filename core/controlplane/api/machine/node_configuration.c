@@ -5,6 +5,7 @@
 #include "controlplane/api/machine/firewall.h"
 #include "controlplane/api/machine/machine.h"
 #include "controlplane/api/server.h"
+#include "controlplane/api/status.h"
 #include "controlplane/store/format.h"
 #include "lib/codec/names.h"
 
@@ -152,6 +153,9 @@ static int commit(struct write *w)
         return 0;
     node_configuration_check_capacity(w);
     firewall_check_configuration(w);
+    node_configuration_check_wipes(w);
+    if (w->a->failed)
+        return fail_memory(w->r);
     if (w->errors.count)
         return 0;
     if (node_configuration_each_stored(w->api, MACHINE_GROUP, "nodeconfigurations", warn_if_failed,

@@ -22,6 +22,9 @@ void node_configuration_count_request(struct api *api, const struct net_addr *pe
 
 /* Adds an error to the write if a node that it selects could not run pods afterwards. */
 void node_configuration_check_capacity(struct write *w);
+/* Adds an error to the write if a `wipe` would erase the last current copy of a replicated volume
+ * that the object's annotation does not name. Out of memory fails the write's arena. */
+void node_configuration_check_wipes(struct write *w);
 /* For a dry run: warns of the nodes and processes that the write would affect. after: the object,
  * or NULL if it is deleted. */
 void node_configuration_preview(struct write *w, struct json *after);

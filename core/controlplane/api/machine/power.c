@@ -14,10 +14,12 @@
 #include "controlplane/api/verbs/connect.h"
 #include "kube/machine_api/machine_power.h"
 #include "kube/volume/data_disks.h"
+#include "kube/volume/replicated.h"
 #include "kube/volume/storage.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/condition.h"
+#include "lib/codec/json_lazy.h"
 #include "lib/codec/status_cause.h"
 #include "lib/port/crypto.h"
 #include "lib/port/repair.h"
@@ -31,7 +33,8 @@ struct power {
     const char *action; /* "Reboot" */
     bool reset, force, keep_configuration;
     const struct json *node;
-    unsigned local_volumes; /* PersistentVolumes on its disk */
+    const struct json *erase_volumes; /* an array, or NULL */
+    unsigned local_volumes;           /* PersistentVolumes on its disk */
     char id[37];
 };
 
@@ -62,6 +65,8 @@ static int check_options(const struct power *p)
                        "a reset erases the machine, and must name the metadata.uid of its Node");
     if (!p->reset && p->keep_configuration)
         field_forbidden(&w->errors, FIELD(NULL, "keepConfiguration"), "applies only to a reset");
+    if (!p->reset && json_count(p->erase_volumes))
+        field_forbidden(&w->errors, FIELD(NULL, "eraseVolumes"), "applies only to a reset");
     return w->errors.count ? fail_invalid(w) : 0;
 }
 
@@ -95,9 +100,12 @@ static int check_other_activity(const struct power *p)
     const bool replaces =
         cstr_eq(action, p->action) || (cstr_eq(action, "Reboot") && cstr_eq(p->action, "Shutdown"));
     const bool forces_earlier = p->force && replaces && !json_path_bool(earlier, "force", false);
+    const bool names_volumes = replaces && json_count(p->erase_volumes) &&
+                               !json_equal(p->erase_volumes, json_get(earlier, "eraseVolumes"));
     const bool has_booted =
         !str_eq(json_path_str(earlier, "bootID"), json_path_str(machine, "status.bootID"));
-    const bool yields = machine_power_deadline_s(earlier) ? has_booted : forces_earlier;
+    const bool yields =
+        machine_power_deadline_s(earlier) ? has_booted : forces_earlier || names_volumes;
     if (machine_power_is_active(machine, p->w->now_us / 1000) && !yields)
         return refuse(p, "the %s that %.256s requested at %s has not finished%s", action,
                       json_path_cstr(earlier, "user"), json_path_cstr(earlier, "time"),
@@ -113,6 +121,15 @@ static int check_other_activity(const struct power *p)
     return 0;
 }
 
+static bool is_replicated(const struct power *p, struct store_value *v)
+{
+    CLEANUP_ARENA struct arena a;
+    struct json *volume = NULL;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    p->w->a->failed |= json_parse_lazily(&a, store_value_text(v, &a), &volume) < 0;
+    return storage_is_replicated(volume);
+}
+
 static bool count_volume(void *ctx, struct store_value *v)
 {
     struct power *p = ctx;
@@ -122,7 +139,8 @@ static bool count_volume(void *ctx, struct store_value *v)
     p->w->a->failed |= !labels;
     p->local_volumes += labels && companion_label(labels, STR(STORAGE_LOCAL_NODE), &node) &&
                         str_eq(node, p->w->name) &&
-                        !companion_label(labels, STR(STORAGE_DISK_LABEL), &data_disk);
+                        !companion_label(labels, STR(STORAGE_DISK_LABEL), &data_disk) &&
+                        !is_replicated(p, v);
     return labels != NULL;
 }
 
@@ -150,9 +168,39 @@ static int require_force(const struct power *p, const char *hazard)
     return 0;
 }
 
-static int check_reset(struct power *p, const char *hazard)
+/* A reset leaves data disks alone. */
+static int require_names(const struct power *p, const struct maintenance *m, const char *node)
 {
-    int rc = hazard ? require_force(p, hazard) : 0;
+    struct arena *a = &p->w->r->arena;
+    const struct maintenance_erasure erasure = {node, "", p->erase_volumes};
+    const char *why = maintenance_check_erasure(m, &erasure);
+    if (!why) {
+        if ((why = maintenance_last_copies(m, node)))
+            request_warn(p->w->r, "%s", why);
+        return 0;
+    }
+    struct json *details = json_new(a, JSON_OBJECT);
+    for (const struct maintenance_copy *c = m->copies; c; c = c->next) {
+        if (!maintenance_erases(m, &erasure, c))
+            continue;
+        struct json *cause =
+            json_append(a, json_array_at(a, details, "causes"), json_new(a, JSON_OBJECT));
+        json_set_cstr(a, cause, "reason", STATUS_CAUSE_LAST_COPY);
+        json_set_cstr(a, cause, "message", c->claim);
+        json_set_cstr(a, cause, "field", c->volume);
+    }
+    return fail_power(p, details, why,
+                      ". Wait until the other copy is current. To erase the data for good, name "
+                      "each such volume in \"eraseVolumes\"");
+}
+
+static int check_reset(struct power *p, const struct maintenance *m,
+                       struct maintenance_request request)
+{
+    const char *hazard = maintenance_check(m, request);
+    int rc = require_names(p, m, request.node);
+    if (rc == 0 && hazard)
+        rc = require_force(p, hazard);
     if (rc == 0 && p->keep_configuration && !json_path_bool(p->w->old, "status.joined", false))
         rc = require_force(p, "its keelson.yaml has no join section, so with keepConfiguration it "
                               "would create a second cluster with the same settings");
@@ -162,15 +210,20 @@ static int check_reset(struct power *p, const char *hazard)
 /* A reboot or shutdown may be the repair, so it is never refused. */
 static int take_lock(struct power *p)
 {
-    const char *hazard =
-        machine_lock_take(p->w, p->reset                     ? MAINTENANCE_RESET
-                                : cstr_eq(p->verb, "reboot") ? MAINTENANCE_REBOOT
-                                                             : MAINTENANCE_SHUTDOWN);
+    const struct maintenance m = machine_lock_take(p->w);
+    const struct maintenance_request request = {
+        .node = json_path_cstr(p->w->object, "metadata.name"),
+        .cause = p->reset                     ? MAINTENANCE_RESET
+                 : cstr_eq(p->verb, "reboot") ? MAINTENANCE_REBOOT
+                                              : MAINTENANCE_SHUTDOWN};
     if (p->w->a->failed)
         return fail_memory(p->w->r);
     if (p->reset)
-        return check_reset(p, hazard);
+        return check_reset(p, &m, request);
+    const char *hazard = maintenance_check(&m, request);
     if (hazard)
+        request_warn(p->w->r, "%s", hazard);
+    if ((hazard = maintenance_check_volumes(&m, request)))
         request_warn(p->w->r, "%s", hazard);
     return 0;
 }
@@ -211,6 +264,8 @@ static void set_request(const struct power *p)
         json_set_bool(a, request, "force", true);
     if (p->keep_configuration)
         json_set_bool(a, request, "keepConfiguration", true);
+    if (json_count(p->erase_volumes))
+        json_set(a, request, "eraseVolumes", json_clone(a, p->erase_volumes));
     if (p->reset && member)
         json_set_cstr(a, request, "memberID", json_path_cstr(member, "spec.id"));
 }
@@ -322,6 +377,12 @@ static void pass_to_node(const struct power *p)
     }
     if (r->dry_run) {
         request_warn(r, "the datastore has no quorum: the request goes directly to the node");
+        const struct maintenance m = machine_lock_state(p->w);
+        const char *hazard = maintenance_check_volumes(
+            &m, (struct maintenance_request){json_path_cstr(p->node, "metadata.name"),
+                                             MAINTENANCE_REBOOT, false});
+        if (hazard)
+            request_warn(r, "%s", hazard);
         respond(p);
         return;
     }
@@ -415,6 +476,7 @@ static void admitted(struct write *w)
                         .reset = cstr_eq(verb, "reset"),
                         .force = json_path_bool(w->view, "force", false),
                         .keep_configuration = json_path_bool(w->view, "keepConfiguration", false),
+                        .erase_volumes = json_get(w->view, "eraseVolumes"),
                         .node = object_load(w->api, w->a, "", "nodes", STR(""), w->name, NULL)};
     if (w->r->without_quorum) {
         if (check_options(p) == 0)
@@ -439,8 +501,8 @@ static void admitted(struct write *w)
 /* An option that is misspelled or misplaced is an error: ignoring it could erase too much. */
 int power_read_body(struct write *w)
 {
-    static const char *const fields[] = {"deadlineSeconds", "force", "keepConfiguration",
-                                         "nodeUID"};
+    static const char *const fields[] = {"deadlineSeconds", "eraseVolumes", "force",
+                                         "keepConfiguration", "nodeUID"};
     struct api_request *r = w->r;
     for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++)
         if (url_param(&r->url, fields[i]).p)

@@ -2,10 +2,11 @@
  * The cluster's part of a reset. Once a machine reports Leaving, it has recorded the reset on its
  * disk and terminated its pods. Then, in this order:
  *
- *   1. If it is the leader, it hands over leadership.
- *   2. Its Member is deleted, unless that would cost quorum: then the reset waits, or, if it is
+ *   1. It waits while it has the last current copy of a replicated volume that it does not name.
+ *   2. If it is the leader, it hands over leadership.
+ *   3. Its Member is deleted, unless that would cost quorum: then the reset waits, or, if it is
  *      forced, leaves the Member.
- *   3. When the datastore has dropped the member, its Node is deleted.
+ *   4. When the datastore has dropped the member, its Node is deleted.
  *
  * The machine erases itself when it sees the outcome (machine/agent/reset.h).
  */
@@ -55,6 +56,18 @@ static uint64_t successor_of(const struct ctl_replicas *r, uint64_t leaving)
     return best;
 }
 
+static void block(struct resets *c, struct plan *p, const struct json *machine, const char *why,
+                  const char *remedy)
+{
+    why = arena_printf(plan_arena(p),
+                       "The reset is waiting: %s. To proceed anyway, request it again %s", why,
+                       remedy);
+    if (why)
+        ctl_tell_once(&c->told, p, machine, "Warning", "ResetBlocked", "machine-reset-controller",
+                      why);
+    plan_requeue(p, QUORUM_POLL_MS);
+}
+
 /* True when the Node may be deleted. */
 static bool remove_member(struct resets *c, struct plan *p, const struct json *machine)
 {
@@ -64,18 +77,19 @@ static bool remove_member(struct resets *c, struct plan *p, const struct json *m
     struct str id = json_path_str(machine, "spec.power.memberID");
     const struct raft_member *replica = find_replica(r, id);
     const struct maintenance m = ctl_maintenance_load(&c->maintenance, NULL, p);
-    const char *why =
-        maintenance_check(&m, (struct maintenance_request){name, MAINTENANCE_REMOVAL, false});
-    if (replica && why) {
-        if (json_path_bool(machine, "spec.power.force", false))
-            return true;
-        why = arena_printf(
-            a, "The reset is waiting: %s. To proceed anyway, request it again with force", why);
-        if (why)
-            ctl_tell_once(&c->told, p, machine, "Warning", "ResetBlocked",
-                          "machine-reset-controller", why);
-        plan_requeue(p, QUORUM_POLL_MS);
+    const bool force = json_path_bool(machine, "spec.power.force", false);
+    const bool is_erasing = id.n && !replica; /* it has been removed */
+    const char *why = maintenance_check_erasure(
+        &m, &(struct maintenance_erasure){name, "", json_path(machine, "spec.power.eraseVolumes")});
+    if (why && !is_erasing) {
+        block(c, p, machine, why, "with the names of the volumes to erase");
         return false;
+    }
+    why = maintenance_check(&m, (struct maintenance_request){name, MAINTENANCE_REMOVAL, false});
+    if (replica && why) {
+        if (!force)
+            block(c, p, machine, why, "with force");
+        return force;
     }
     if (replica)
         plan_requeue(p, POLL_MS);

@@ -1,6 +1,7 @@
 /* See maintenance.h. */
 #include "controlplane/controllers/nodes/maintenance.h"
 
+#include "kube/volume/replicated.h"
 #include "lib/base/limits.h"
 
 #define API      "/apis/machine.keelson.dev/v1alpha1/"
@@ -52,6 +53,7 @@ struct maintenance ctl_maintenance_load(const struct ctl_maintenance *c,
     cache_each(c->members, load_object, &(struct loader){&m, maintenance_add_member});
     cache_index_each(c->machines, INDEX, RELEVANT, load_object,
                      &(struct loader){&m, maintenance_add_machine});
+    cache_each(c->volumes, load_object, &(struct loader){&m, maintenance_add_volume});
     if (upgrades)
         cache_each(upgrades, load_object, &(struct loader){&m, maintenance_add_upgrade});
     return m;
@@ -70,7 +72,8 @@ int ctl_maintenance_init(struct ctl_maintenance *c, struct ctl_unit *u)
     c->ctl = u->ctl;
     if ((rc = ctl_unit_cache(u, "/api/v1/nodes", &c->nodes)) < 0 ||
         (rc = ctl_unit_cache(u, API "nodemachines", &c->machines)) < 0 ||
-        (rc = ctl_unit_cache(u, API "members", &c->members)) < 0)
+        (rc = ctl_unit_cache(u, API "members", &c->members)) < 0 ||
+        (rc = ctl_unit_cache(u, REPLICATED_VOLUMES_PATH, &c->volumes)) < 0)
         return rc;
     return cache_index_add(c->machines, INDEX, index_machine);
 }

@@ -8,7 +8,7 @@
 
 struct ctl_maintenance {
     const struct ctl *ctl;
-    struct cache *nodes, *machines, *members;
+    struct cache *nodes, *machines, *members, *volumes;
 };
 
 int ctl_maintenance_init(struct ctl_maintenance *c, struct ctl_unit *u) MUST_CHECK;

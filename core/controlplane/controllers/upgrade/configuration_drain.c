@@ -9,9 +9,12 @@
 static const char *drain(struct upgrade_pass *pass, const struct upgrade_node *n)
 {
     const struct maintenance_request request = {n->name, MAINTENANCE_CONFIGURATION, true};
+    const char *why = maintenance_check_volumes(&pass->maintenance, request);
+    if (why)
+        return why;
     if (!n->unschedulable && upgrade_cordons(pass))
         upgrade_set_cordon(pass, n, UPGRADE_CORDON_CONFIGURATION);
-    const char *why = upgrade_drain(pass, n);
+    why = upgrade_drain(pass, n);
     return why ? why : maintenance_check(&pass->maintenance, request);
 }
 

@@ -187,6 +187,57 @@ static void an_external_etcd_keeps_one_api_server(void **state)
     expect("a", MAINTENANCE_UPGRADE, "b is out of service (shutdown)");
 }
 
+#define IN_SYNC "'peerCurrent':true,'phase':'Healthy'"
+
+/* With w as its primary. */
+static void volume(const char *peer, const char *spec, const char *status)
+{
+    maintenance_add_volume(
+        &m,
+        parse(arena_printf(
+            &arena,
+            "{'metadata':{'name':'v'},'spec':{%s'claim':{'namespace':'n','name':'c'},'copies':"
+            "[{'node':'w'},{'node':'%s'}]},'status':{%s,'epochID':'1','primary':'w','nodes':"
+            "['w','%s'],'copies':[{'node':'w','candidate':true},{'node':'%s','candidate':true}]}}",
+            spec, peer, status, peer, peer)));
+}
+
+static void an_upgrade_waits_only_for_what_it_would_make_worse(void **state)
+{
+    static const char last[] = "last current copy of the replicated volume v (n/c)";
+    static const struct {
+        const char *peer, *spec, *status, *of_primary, *of_peer;
+    } cases[] = {{"x", "", IN_SYNC, NULL, NULL},
+                 {"x", "", "'phase':'Degraded'", last, NULL},
+                 {"x", "", "'peerCurrent':true,'phase':'Degraded'", last, last},
+                 {"gone", "", IN_SYNC, last, NULL},
+                 {"x", "'new':true,", "'phase':'Provisioning'", NULL, NULL},
+                 {"x", "'deletion':'Erase',", "'phase':'Deleted'", NULL, NULL}};
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        begin(3);
+        volume(cases[i].peer, cases[i].spec, cases[i].status);
+        expect("w", MAINTENANCE_UPGRADE, cases[i].of_primary);
+        expect(cases[i].peer, MAINTENANCE_UPGRADE, cases[i].of_peer);
+        expect("y", MAINTENANCE_UPGRADE, NULL);
+        expect("w", MAINTENANCE_CONFIGURATION, NULL); /* it may be the repair */
+    }
+}
+
+static void the_holders_of_a_volume_are_not_upgraded_together(void **state)
+{
+    (void)state;
+    begin(3);
+    volume("x", "", IN_SYNC);
+    drain("w", "'maxUnavailable':3");
+    expect("y", MAINTENANCE_UPGRADE, NULL);
+    expect("x", MAINTENANCE_UPGRADE, "other copy of the replicated volume v (n/c) is on a node");
+    const struct maintenance_request drained = {"x", MAINTENANCE_UPGRADE, true};
+    assert_null(maintenance_check(&m, drained));
+    machine("w", ACTIVATED("Staged"));
+    assert_non_null(maintenance_check(&m, drained));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -197,6 +248,8 @@ int main(void)
         cmocka_unit_test(only_unfinished_requests_of_existing_nodes_hold_the_lock),
         cmocka_unit_test(a_member_that_is_lost_anyway_can_be_removed),
         cmocka_unit_test(small_control_planes),
+        cmocka_unit_test(an_upgrade_waits_only_for_what_it_would_make_worse),
+        cmocka_unit_test(the_holders_of_a_volume_are_not_upgraded_together),
         cmocka_unit_test(an_external_etcd_keeps_one_api_server),
     };
     arena_init(&arena, 1 << 24);
