@@ -4,8 +4,6 @@
 every acknowledged transaction is there. The nodes are guests, so whatever was not synced is really lost."""
 import collections
 import os
-import re
-import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -15,13 +13,15 @@ import cluster  # noqa: E402
 import hosts  # noqa: E402
 import layers  # noqa: E402
 import pods  # noqa: E402
+import postgres  # noqa: E402
 from nfs_server import NfsServer  # noqa: E402
 from pc import Pc, run  # noqa: E402
 from pods import get, kubectl, same, thing, until  # noqa: E402
+from postgres import NOBODY  # noqa: E402
 
 SERVERS = hosts.NETWORK + ".1"
-NOBODY, CLIENTS, PORT = 65534, 4, "15432"
-CONNECT = ["--host=127.0.0.1", "--port=" + PORT, "--username=test", "postgres"]
+CLIENTS, PORT = 4, "15432"
+CONNECT = ["--host=127.0.0.1", "--port=" + PORT, "--username=" + postgres.USER, "postgres"]
 SCHEMA = f"""CREATE TABLE ledger (client int, n int, PRIMARY KEY (client, n));
 CREATE TABLE totals AS SELECT generate_series(0, {CLIENTS - 1}) AS client, 0 AS total;"""
 # Each client numbers its transactions, and pgbench logs those that were acknowledged.
@@ -31,22 +31,6 @@ INSERT INTO ledger VALUES (:client_id, :n);
 UPDATE totals SET total = total + 1 WHERE client = :client_id;
 COMMIT;
 """
-
-
-def programs() -> Path:
-    """The machine's own PostgreSQL, or the one that image/prerequisites has unpacked."""
-    roots = [Path("/"), *Path(cluster.BUILD, "tools/unpacked").absolute().glob("postgresql-*")]
-    return next(path.parent for root in roots for path in root.glob("usr/lib/postgresql/*/bin/postgres"))
-
-
-def image_layer() -> bytes:
-    server, version = programs() / "postgres", programs().parent.name
-    root = programs().parents[4]
-    files = {str(path.relative_to(root)): path for path in (
-        server, programs().parent / "lib/plpgsql.so", root / f"usr/share/postgresql/{version}/timezonesets/Default")}
-    files.update({path[1:]: Path(path) for path in re.findall(r"(/\S+) \(0x", run("ldd", server))})
-    return layers.tar({**{name: path.read_bytes() for name, path in files.items()}, "usr/share/zoneinfo/UTC": Path("/usr/share/zoneinfo/UTC").read_bytes(),
-                       "etc/passwd": f"nobody:x:{NOBODY}:{NOBODY}::/:/bin/false\n".encode()})
 
 
 class Site(hosts.Hosts):
@@ -95,27 +79,16 @@ def query(sql: str) -> list[tuple[int, ...]]:
     return [tuple(map(int, row.split("|"))) for row in rows.splitlines()]
 
 
-def create_database(site: Site) -> None:
-    """initdb runs here, where it is much faster than in a guest."""
-    data = site.nfs.dir / "data/db"
-    data.mkdir()
-    shutil.chown(data, NOBODY, NOBODY)
-    run("unshare", "--mount", "sh", "-ec", 'mount --bind "$0" /mnt; cd /mnt; exec "$@"', data,
-        "setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups",
-        programs() / "initdb", "--no-sync", "--no-locale", "--auth=trust", "--username=test", "/mnt", env={**os.environ, "TZ": "UTC"})
-
-
 def the_database_starts_on_nfs(site: Site) -> None:
     site.up()
     cluster.retry(lambda: kubectl(site, "cordon", "node1"))
     site.nfs.start()
-    create_database(site)
+    postgres.initdb(site.nfs.dir / "data/db")
     site.registry = layers.Registry(SERVERS)
-    server = f"/usr/lib/postgresql/{programs().parent.name}/bin/postgres"
     template = pods.pod("db", volume={"persistentVolumeClaim": {"claimName": "db"}}, nodeName="", terminationGracePeriodSeconds=30,
                         securityContext={"runAsUser": NOBODY, "runAsGroup": NOBODY}, container={
-                            "image": site.registry.add("postgres", [image_layer()]), "imagePullPolicy": "IfNotPresent",
-                            "command": [server, "-D", "/v/db", "--unix_socket_directories=", "--listen_addresses=127.0.0.1", "--jit=off"]})
+                            "image": site.registry.add("postgres", [postgres.image_layer()]), "imagePullPolicy": "IfNotPresent",
+                            "command": [postgres.server_in_image(), "-D", "/v/db", "--unix_socket_directories=", "--listen_addresses=127.0.0.1", "--jit=off"]})
     access = {"accessModes": ["ReadWriteOnce"], "storageClassName": ""}
     pods.apply(site, thing("PersistentVolume", "db", spec={**access, "capacity": {"storage": "1Gi"}, "nfs": {"server": SERVERS, "path": "/data"}}),
                thing("PersistentVolumeClaim", "db", spec={**access, "resources": {"requests": {"storage": "1Gi"}}}),
@@ -129,9 +102,7 @@ def the_database_starts_on_nfs(site: Site) -> None:
 def its_node_loses_power_under_load(site: Site) -> None:
     forward = site.children[-1]
     Path(site.dir, "transaction.sql").write_text(TRANSACTION)
-    # Debian ships it with the server or with the client, depending on the release.
-    program = next(path for path in (programs() / "pgbench", *Path("/usr/lib/postgresql").glob("*/bin/pgbench")) if path.exists())
-    pgbench = site.background(program, "--no-vacuum", "--file=transaction.sql", "--define=n=0", f"--client={CLIENTS}", "--time=1000", "--log", *CONNECT)
+    pgbench = site.background(postgres.client_program("pgbench"), "--no-vacuum", "--file=transaction.sql", "--define=n=0", f"--client={CLIENTS}", "--time=1000", "--log", *CONNECT)
     until(lambda: query("SELECT min(total) FROM totals")[0][0], lambda total: total >= 100, 600)
     same(pgbench.poll(), None)
     site.guest.kill()

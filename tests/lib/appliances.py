@@ -21,7 +21,7 @@ class Appliances(hosts.Hosts):
     power_loss = False  # kill() loses writes that were not flushed, as POWER_LOSS_SEED decides at the start
 
     @functools.cached_property
-    def disk_servers(self) -> dict[str, "subprocess.Popen[bytes]"]:
+    def disk_servers(self) -> dict[tuple[str, str], "subprocess.Popen[bytes]"]:
         return {}
 
     def lay_cables(self) -> None:
@@ -75,20 +75,29 @@ class Appliances(hosts.Hosts):
             raise RuntimeError(f"{name} is running")
         self.flash(h, self.joiner_text(name))
 
-    def serve_disk(self, h: hosts.Host) -> str:
-        """Returns where QEMU finds it. The server ends with its QEMU."""
-        socket = Path(h.dir, "disk")
+    def serve_disk(self, h: hosts.Host, disk: str = "disk") -> str:
+        """Returns where QEMU finds the image of that name. The server ends with its QEMU."""
+        if not self.power_loss:
+            return f"{h.dir}/{disk}.img,cache=unsafe"
+        socket = Path(h.dir, disk)
         socket.unlink(missing_ok=True)
-        self.disk_servers[h.name] = subprocess.Popen(
-            [Path(cluster.TOP, "qemu/disk"), f"{h.dir}/disk.img", socket, os.environ["POWER_LOSS_SEED"]],
+        self.disk_servers[h.name, disk] = subprocess.Popen(
+            [Path(cluster.TOP, "qemu/disk"), f"{h.dir}/{disk}.img", socket, os.environ["POWER_LOSS_SEED"]],
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, preexec_fn=hosts.die_with_parent)
         until(socket.exists, what="qemu/disk to listen")
         return f"nbd+unix:///?socket={socket}"
 
-    def settle_disk(self, name: str) -> None:
-        if server := self.disk_servers.pop(name, None):
-            for line in server.communicate(timeout=DEADLINE)[0].decode().splitlines():
-                print(f"# {name}: {line}", flush=True)
+    def settle_disk(self, name: str, disk: str) -> None:
+        for line in self.disk_servers.pop((name, disk)).communicate(timeout=DEADLINE)[0].decode().splitlines():
+            print(f"# {name}, {disk}.img: {line}", flush=True)
+
+    def settle_disks(self, name: str) -> None:
+        for disk in [disk for node, disk in self.disk_servers if node == name]:
+            self.settle_disk(name, disk)
+
+    def more_devices(self, h: hosts.Host) -> list[str]:
+        """QEMU's options, for a node that is being started."""
+        return []
 
     def keelson(self, *words: str) -> None:
         subprocess.run([self.binary, *words], check=True, stdout=subprocess.DEVNULL)
@@ -96,16 +105,15 @@ class Appliances(hosts.Hosts):
     def start(self, name: str = FIRST, wait: bool = True) -> None:
         h = self.host(name)
         self.keelson("config", "put", "--image", f"{h.dir}/disk.img", h.config)
-        disk = self.serve_disk(h) if self.power_loss else f"{h.dir}/disk.img,cache=unsafe"
         card = f"mac=52:54:00:4b:00:0{name[-1]},host_mtu={self.nic_mtu(name)}"
-        boot = f"""top=$1; . "$top/qemu/lib.sh"; load_arch node1; exec qemu-system-x86_64 $(guest_like tcg) -m {self.memory_mb} -serial stdio \
+        boot = f"""top=$1 disk=$2; shift 2; . "$top/qemu/lib.sh"; load_arch node1; exec qemu-system-x86_64 $(guest_like tcg) -m {self.memory_mb} -serial stdio \
             -qmp "unix:{h.dir}/qmp,server=on,wait=off" \
-            -drive "file=$2,format=raw,if=virtio" -device virtio-rng-pci \
+            -drive "file=$disk,format=raw,if=virtio" -device virtio-rng-pci "$@" \
             -netdev tap,id=net0,ifname={h.link},script=no,downscript=no -device virtio-net-pci,netdev=net0,{card},romfile= \
             -kernel "{emulation.kernel()}" -initrd "{emulation.initramfs()}" -append "$(cat "$build/cmdline") $APPEND sysctl.kernel.printk=7" """
         with open(h.log, "a") as log:
-            h.process = subprocess.Popen(["sh", "-c", boot, "boot", cluster.TOP, disk], stdin=subprocess.DEVNULL,
-                                         stdout=log, stderr=log, preexec_fn=hosts.die_with_parent)
+            h.process = subprocess.Popen(["sh", "-c", boot, "boot", cluster.TOP, self.serve_disk(h), *self.more_devices(h)],
+                                         stdin=subprocess.DEVNULL, stdout=log, stderr=log, preexec_fn=hosts.die_with_parent)
         if wait:
             self.wait_ready(name, BOOT_SECONDS)
 
@@ -119,10 +127,10 @@ class Appliances(hosts.Hosts):
         until(this_boot, lambda log: "boot: Ready" in log, seconds)  # the API is ready before the button has its driver
         cluster.press_power_button(f"{self.host(name).dir}/qmp")
         self.host(name).process.wait(seconds)
-        self.settle_disk(name)
+        self.settle_disks(name)
 
     def kill(self, name: str = FIRST) -> None:
         self.close_shells()
         self.host(name).process.kill()
         self.host(name).process.wait()
-        self.settle_disk(name)
+        self.settle_disks(name)
