@@ -72,6 +72,7 @@ static void begin(const char *upgrades, const char *nodes, const char *members)
     unit_list(&f, "/api/v1/nodes", 10, quoted(nodes));
     unit_list(&f, API "members", 10, quoted(members));
     unit_list(&f, API "backups", 10, "");
+    unit_list(&f, API "replicatedvolumes", 10, "");
     unit_list(&f, "/api/v1/pods", 10, "");
     unit_list(&f, "/apis/policy/v1/poddisruptionbudgets", 10, "");
 }
@@ -304,6 +305,7 @@ static void large_pods_and_budgets_do_not_stop_a_drain(void **state)
     unit_list(&f, "/api/v1/nodes", 10, quoted(CORDONED("a") "," NODE("b")));
     unit_list(&f, API "members", 10, "");
     unit_list(&f, API "backups", 10, "");
+    unit_list(&f, API "replicatedvolumes", 10, "");
     unit_list_large(&f, "/api/v1/pods",
                     quoted("{'metadata':{'namespace':'ns','name':'p#','uid':'p#','finalizers':[@],"
                            "'ownerReferences':[{'controller':true,'uid':'set'}]},"
