@@ -36,6 +36,10 @@ def the_overview_says_what_is_wrong_since_when_and_why(shop: Shop, page: Page) -
 
 
 def the_first_view_loads_only_what_it_shows(_: Shop, page: Page) -> None:
+    check_first_view(page)
+
+
+def check_first_view(page: Page) -> None:
     page.go("")
     page.driver.execute_cdp_cmd("Network.clearBrowserCache", {})
     page.driver.refresh()

@@ -1,7 +1,9 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { request } from "../api/client";
+import { request, warningsOf } from "../api/client";
+import { useLoad } from "../api/hooks";
 import { pathOf, type Subject } from "../api/resources";
+import { Warnings } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
 
 /** Kinds whose deletion loses data or machines. The user must type the name. */
@@ -10,6 +12,7 @@ const CONSEQUENCES = new Map([
   ["CustomResourceDefinition", "All objects of this kind are deleted."],
   ["PersistentVolumeClaim", "The volume's data is erased, unless its reclaim policy is Retain."],
   ["PersistentVolume", "The volume's data is erased, unless its reclaim policy is Retain."],
+  ["ReplicatedVolume", "Its pods are stopped, and its copies are no longer kept current."],
   ["Node", "The node's pods are deleted. A machine that is still running registers again."],
   ["Member", "The node leaves the control plane, and must be wiped before it can join again."],
 ]);
@@ -18,6 +21,14 @@ function DeleteForm({ resource, object: { metadata } }: Subject): VNode {
   const [typed, setTyped] = useState("");
   const consequence = CONSEQUENCES.get(resource.kind);
   const body = { propagationPolicy: "Background", preconditions: { uid: metadata.uid } };
+  // A Node may have the last current copy of a replicated volume.
+  const warnings = useLoad(resource.kind, async (signal) =>
+    resource.kind === "Node"
+      ? warningsOf(
+          await request(pathOf(resource, metadata), { method: "DELETE", query: { dryRun: "All" }, signal }),
+        )
+      : [],
+  );
   return (
     <Confirm
       verb="Delete"
@@ -26,6 +37,7 @@ function DeleteForm({ resource, object: { metadata } }: Subject): VNode {
       run={() => request(pathOf(resource, metadata), { method: "DELETE", body })}
     >
       <p>{consequence ?? "Objects that it owns are deleted too."} This cannot be undone.</p>
+      <Warnings texts={warnings.data} />
       {consequence && (
         <label class="field">
           Type its name to confirm

@@ -1,6 +1,7 @@
 // The deleted volumes that nodes keep, as core/kube/volume/deleted_volumes.h describes them.
 import { request, requestJson, toApiError } from "./client";
 import { NODE_LABEL, repair } from "./repair";
+import { replicatedPath } from "./replicated-volumes";
 import { claims, pathOf, volumes } from "./resources";
 import type { Claim, KubeNode } from "./types";
 
@@ -20,6 +21,7 @@ export interface DeletedVolume {
   capacity?: string;
   deleted?: string;
   encrypted?: boolean;
+  replicated?: boolean;
   hasMetadata?: boolean;
 }
 
@@ -90,13 +92,15 @@ export async function undelete(
       "machine.keelson.dev/made": "true",
       "machine.keelson.dev/keep-deleted": "true",
       "machine.keelson.dev/encrypted": encrypted ? "true" : undefined,
+      "machine.keelson.dev/replicated": volume.replicated ? "true" : undefined,
     },
   };
+  const directory = node.metadata.annotations?.["machine.keelson.dev/volumes"] ?? "";
   const spec = {
     ...common,
     capacity: { storage },
     persistentVolumeReclaimPolicy: "Delete",
-    local: { path },
+    local: { path: volume.replicated ? replicatedPath(name, directory) : path },
     claimRef: { apiVersion: "v1", kind: claims.kind, ...claim },
     nodeAffinity: { required: { nodeSelectorTerms: [term] } },
   };

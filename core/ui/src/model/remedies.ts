@@ -9,6 +9,7 @@ const RULES: [pattern: RegExp, text: string, place?: string][] = [
   [/^Backup (Volume|Repository|Verification)/, "See its volumes", "details"],
   [/^Backup /, "Edit the Backup", "yaml"],
   [/^VolumeRestore /, "See the restore", "details"],
+  [/^Replicated/, "See the volumes", "#/volumes"],
   [/^Node (DiskWarning|IOErrors|FileSystem)/, "See the hardware", "hardware"],
   [/^Node Disk/, "See what fills it", "disk"],
   [/^Node (Mixed versions|Release)|^Upgrade /, "Go to upgrades", "#/upgrade"],

@@ -4,6 +4,7 @@ import { useState } from "preact/hooks";
 import { DELETED_SUFFIX, deletedVolumesOf } from "../api/deleted-volumes";
 import { useLoad, useWatch } from "../api/hooks";
 import { readRows, repair } from "../api/repair";
+import { copiesOf, replicatedVolumes } from "../api/replicated-volumes";
 import * as api from "../api/resources";
 import type { KubeNode, Pod, Reference, Volume } from "../api/types";
 import { Facts, Meter, ObjectLink, Placeholder, Section } from "../components/basics";
@@ -32,7 +33,11 @@ function ownerOf({ kind, path }: Row, pods: Pod[], volumes: Volume[]): Reference
   const own = kind === "replaced" ? path.slice(0, path.lastIndexOf("+replaced-")) : path;
   const volume = volumes.find(
     ({ metadata, spec }) =>
-      spec.local && (spec.local.path === own || own.endsWith(`/volumes/${metadata.name}`)),
+      spec.local &&
+      (spec.local.path === own ||
+        own.endsWith(
+          `${metadata.annotations?.["machine.keelson.dev/replicated"] ? "" : "/volumes"}/${metadata.name}`,
+        )),
   );
   if (volume?.status?.phase === "Bound" && volume.spec.claimRef)
     return { ...volume.spec.claimRef, kind: api.claims.kind };
@@ -58,7 +63,13 @@ export function NodeDisk({ object }: { object: KubeNode }): VNode {
     return rows.sort((a, b) => b.usedBytes - a.usedBytes);
   });
   const pods = useWatch(api.pods, { fieldSelector: `spec.nodeName=${metadata.name}` }).items;
-  const volumes = useWatch(api.volumes).items;
+  // A copy that has been replaced by one on another node belongs to no claim.
+  const elsewhere = new Set(
+    useWatch(replicatedVolumes)
+      .items.filter((record) => !copiesOf(record).some(({ node }) => node === metadata.name))
+      .map((record) => record.metadata.name),
+  );
+  const volumes = useWatch(api.volumes).items.filter((volume) => !elsewhere.has(volume.metadata.name));
   if (!usage.data) return <Placeholder source={usage} />;
   const disks = usage.data.filter(({ kind }) => kind === "filesystem");
   const rows = usage.data

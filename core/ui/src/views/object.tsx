@@ -7,6 +7,7 @@ import { BucketSettings } from "../actions/bucket";
 import { RunNow, Suspend } from "../actions/cron-job";
 import { Delete } from "../actions/delete";
 import { Cordon, Drain, Power } from "../actions/node";
+import { Promote } from "../actions/promote";
 import { Export, Import } from "../actions/volume";
 import { RestoreVolume } from "../actions/volume-restore";
 import { DismissRestore, UndoRestore } from "../actions/volume-restore-end";
@@ -29,6 +30,7 @@ import { NodeLog, PodLog } from "./logs";
 import { IngressSummary, ServiceSummary } from "./network";
 import { NodeHardware, NodeSummary } from "./nodes";
 import { PodSummary } from "./pod";
+import { ReplicatedVolumeSummary } from "./replicated-volumes";
 import { UsageGraphs } from "./usage";
 import { VolumeJobSummary } from "./volume-job";
 import { VolumeRestoreSummary } from "./volume-restores";
@@ -80,6 +82,7 @@ const KINDS: Record<string, KindView> = {
   "batch/CronJob": view({ Summary: CronJobSummary, actions: [RunNow, Suspend] }),
   "batch/Job": view(WORKLOAD),
   "machine.keelson.dev/Backup": view({ Summary: BackupSummary, actions: [BucketSettings, VolumeSettings] }),
+  "machine.keelson.dev/ReplicatedVolume": view({ Summary: ReplicatedVolumeSummary, actions: [Promote] }),
   "machine.keelson.dev/VolumeJob": view({ Summary: VolumeJobSummary }),
   "machine.keelson.dev/VolumeRestore": view({ Summary: VolumeRestoreSummary, actions: [DismissRestore] }),
   "networking.k8s.io/Ingress": view({ Summary: IngressSummary }),

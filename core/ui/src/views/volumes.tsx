@@ -14,6 +14,7 @@ import { isFinished, type State } from "../model/state";
 import { referenceTo } from "../router";
 import { DeletedVolumes } from "./deleted-volumes";
 import { claimsOf } from "./pods";
+import { ReplicatedVolumes } from "./replicated-volumes";
 
 function claimState({ metadata, status }: Claim): State {
   const label = metadata.deletionTimestamp ? "Terminating" : (status?.phase ?? "Pending");
@@ -128,6 +129,7 @@ export function ClaimTable({
           },
         ]}
       />
+      <ReplicatedVolumes of={claims.items} />
     </>
   );
 }
