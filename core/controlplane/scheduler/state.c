@@ -12,6 +12,7 @@
 #include "kube/machine_api/foreign_node.h"
 #include "lib/codec/time.h"
 #include "kube/volume/data_disks.h"
+#include "kube/volume/replicated.h"
 #include "kube/volume/volume_capacity.h"
 #include "controlplane/scheduler/counts/topology_counts.h"
 #include "controlplane/scheduler/filter_cache.h"
@@ -161,7 +162,7 @@ static int node_learn(struct sched_state *s, struct sched_node *n, const struct 
     LIST_EACH(share, &n->shares, node_link)
         resources_add(&requested, &share->class->requests, share->count);
     bool unschedulable = json_path_bool(node, "spec.unschedulable", false);
-    unsigned features = features_of(node);
+    unsigned features = features_of(node) | (storage_node_replicates(node) ? SCHED_REPLICATED_VOLUMES : 0);
     *ret_other = came || features != n->features || unschedulable != n->unschedulable || !alike(labels, n->labels) ||
                  !alike(taints, n->taints) || !alike(data_disks, n->data_disks) || !alike(capacities, n->capacities) ||
                  !resources_equal(&allocatable, &n->allocatable);

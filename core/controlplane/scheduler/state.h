@@ -59,7 +59,8 @@ struct sched_memo {
 };
 
 /* What not every kubelet supports. */
-enum sched_feature { SCHED_RESTART_ALL_CONTAINERS = 1, SCHED_DRA_EXTENDED_RESOURCE = 2, SCHED_LOCAL_VOLUMES = 4 };
+enum sched_feature { SCHED_RESTART_ALL_CONTAINERS = 1, SCHED_DRA_EXTENDED_RESOURCE = 2, SCHED_LOCAL_VOLUMES = 4,
+                     SCHED_REPLICATED_VOLUMES = 8 };
 
 struct sched_node {
     /* What each pod's search reads of hundreds of nodes comes first, so that it takes few cache lines. */

@@ -16,12 +16,17 @@
 /* The default of api.default_toleration_seconds, and upstream's. */
 enum { DEFAULT_TOLERATION_SECONDS = 300 };
 
-static inline bool node_allows_fast_failover(const struct json *node)
+static inline bool node_lacks_offline_restart(const struct json *node)
 {
     const struct json *annotations = json_path(node, "metadata.annotations");
     const struct str release = json_str(json_get(annotations, NODE_FAST_FAILOVER));
-    return release.n && str_eq(release, json_path_str(node, "status.nodeInfo.osImage")) &&
-           !json_str(json_get(annotations, NODE_BEHIND_NAT)).n;
+    return release.n && str_eq(release, json_path_str(node, "status.nodeInfo.osImage"));
+}
+
+static inline bool node_allows_fast_failover(const struct json *node)
+{
+    return node_lacks_offline_restart(node) &&
+           !json_str(json_get(json_path(node, "metadata.annotations"), NODE_BEHIND_NAT)).n;
 }
 
 #endif

@@ -19,6 +19,55 @@ bool storage_class_replicates(const struct json *class)
            str_is(json_path_str(class, "parameters." STORAGE_REPLICAS_PARAMETER), "2");
 }
 
+struct json *storage_placement(struct arena *a, const struct json *volume)
+{
+    const struct str text = storage_annotation(volume, STORAGE_PLACEMENT);
+    struct json *placement;
+    if (!storage_is_replicated(volume) || !text.n ||
+        json_parse(a, text, NULL, &placement, NULL) < 0)
+        return NULL;
+    const int64_t bytes = json_path_i64(placement, "deviceBytes", 0);
+    const bool is_valid =
+        json_count(json_get(placement, "copies")) == 2 && bytes > 0 && bytes <= INT64_MAX / 2;
+    return is_valid ? placement : NULL;
+}
+
+int64_t storage_class_bytes(const struct json *class, int64_t size_bytes)
+{
+    return storage_class_replicates(class)
+               ? replicated_copy_bytes(replicated_device_bytes(size_bytes))
+               : size_bytes;
+}
+
+static bool has_allowed_value(const struct json *expression, const struct json *labels)
+{
+    const struct json *has = json_get_str(labels, json_path_str(expression, "key"));
+    for (const struct json *v = json_first(json_get(expression, "values")); has && v; v = v->next)
+        if (str_eq(json_str(v), json_str(has)))
+            return true;
+    return false;
+}
+
+bool storage_class_allows(const struct json *class, const struct json *labels)
+{
+    const struct json *terms = json_get(class, "allowedTopologies");
+    for (const struct json *t = json_first(terms); t; t = t->next) {
+        const struct json *x = json_first(json_get(t, "matchLabelExpressions"));
+        while (x && has_allowed_value(x, labels))
+            x = x->next;
+        if (!x)
+            return true;
+    }
+    return !json_count(terms);
+}
+
+bool storage_node_replicates(const struct json *node)
+{
+    const struct str release = storage_annotation(node, REPLICATED_NODE_SUPPORT);
+    return release.n &&
+           str_eq(release, json_path_str(node, "status.nodeInfo.containerRuntimeVersion"));
+}
+
 const char *replicated_path(struct arena *a, struct str name, struct str directory)
 {
     const size_t prefix = str_starts(name, STR("pvc-")) ? STR("pvc-").n : 0;
@@ -77,6 +126,13 @@ struct str replicated_peer(const struct json *record, struct str node)
         if (!str_eq(json_path_str(copy, "node"), node))
             return json_path_str(copy, "node");
     return STR("");
+}
+
+bool replicated_is_peer(const struct json *record, struct str node, struct str name)
+{
+    const struct json *copy = replicated_copy(record, replicated_peer(record, node));
+    return name.n && (str_eq(name, json_path_str(copy, "node")) ||
+                      str_eq(name, json_path_str(copy, "formerNode")));
 }
 
 bool replicated_is_current(const struct json *record, struct str node)

@@ -15,10 +15,14 @@
 
 #define REPLICATED_VOLUMES_PATH "/apis/machine.keelson.dev/v1alpha1/replicatedvolumes"
 
+#define REPLICATED_CONTROLLER_USER "system:serviceaccount:kube-system:local-volumes-controller"
+
 /* Of a StorageClass: "1" or "2". */
 #define STORAGE_REPLICAS_PARAMETER "replicas"
 /* On a PersistentVolume: "true". */
 #define STORAGE_REPLICATED "machine.keelson.dev/replicated"
+/* On a PersistentVolume: the copies, disk, port and deviceBytes of its record's spec, as JSON. */
+#define STORAGE_PLACEMENT "machine.keelson.dev/placement"
 /* Before a node's name: the key of a label of each record that has a copy there. A node may list
  * and watch the records with its label, and update their status. */
 #define REPLICATED_NODE_LABEL_PREFIX "copy.machine.keelson.dev/"
@@ -43,6 +47,14 @@
 bool storage_is_replicated(const struct json *volume);
 bool storage_class_replicates(const struct json *class);
 
+/* STORAGE_PLACEMENT as a tree in the arena. NULL: it has none, or a malformed one. */
+struct json *storage_placement(struct arena *a, const struct json *volume);
+/* What a new claim of that size takes of each disk that it is on. */
+int64_t storage_class_bytes(const struct json *class, int64_t size_bytes);
+/* allowedTopologies: whether a term matches the labels of a Node. */
+bool storage_class_allows(const struct json *class, const struct json *labels);
+bool storage_node_replicates(const struct json *node);
+
 /* Where the primary has the volume's files, given its directory of volumes (STORAGE_LOCAL_PATH).
  * "" if the arena has failed. */
 const char *replicated_path(struct arena *a, struct str name, struct str directory);
@@ -57,6 +69,9 @@ const struct json *replicated_copy(const struct json *record, struct str node);
 const struct json *replicated_report(const struct json *record, struct str node);
 /* The other node of spec.copies; empty if `node` is not one of them. */
 struct str replicated_peer(const struct json *record, struct str node);
+/* Whether `name`, as the node has stored it, is its peer in the spec, which may have been renamed.
+ */
+bool replicated_is_peer(const struct json *record, struct str node, struct str name);
 /* Whether the record says that the node's copy has all acknowledged writes. */
 bool replicated_is_current(const struct json *record, struct str node);
 /* Whether erasing the node's copy may lose data: the other one is not known to be current. */

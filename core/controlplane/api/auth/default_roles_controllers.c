@@ -147,9 +147,10 @@ const struct default_role default_roles_controllers[] = {
               "delete list watch|core|nodes\n" EVENTS),
     ROLE("node-rename-controller",
          "create delete update|machine.keelson.dev|members\ndelete|core|nodes\n"
-         "update|core|persistentvolumes\n" EVENTS),
+         "update|core|persistentvolumes\nupdate|machine.keelson.dev|replicatedvolumes\n" EVENTS),
     ROLE("local-volumes-controller",
-         "create delete update|core|persistentvolumes secrets\npatch|core|nodes\ndelete|core|pods\n"
+         "create delete update|core|persistentvolumes\ncreate delete list update watch|core|secrets\n"
+         "patch|core|nodes\ndelete|core|pods\n"
          "update|core|persistentvolumeclaims persistentvolumeclaims/status\npatch update|core|pods/status\n"
          "create delete update|machine.keelson.dev|replicatedvolumes\n"
          "update|machine.keelson.dev|replicatedvolumes/status\n" EVENTS),

@@ -2,18 +2,17 @@
 #include "controlplane/api/auth/auth.h"
 #include "controlplane/api/machine/machine.h"
 #include "controlplane/api/server.h"
+#include "controlplane/api/status.h"
 #include "controlplane/store/format.h"
 #include "kube/volume/replicated.h"
 #include "lib/codec/names.h"
 #include "lib/port/replica.h"
 
-#define CONTROLLER_USER "system:serviceaccount:kube-system:local-volumes-controller"
-
 enum { MIB = 1 << 20 };
 
 static bool is_controller(const struct write *w)
 {
-    return cstr_eq(w->r->user.name, CONTROLLER_USER);
+    return cstr_eq(w->r->user.name, REPLICATED_CONTROLLER_USER);
 }
 
 /* A node finds its records by these labels, so they always follow the spec. */
@@ -32,6 +31,35 @@ static void set_labels(struct write *w)
         if (key)
             json_set_cstr(w->a, labels, key, "true");
     }
+}
+
+static void rename_value(struct arena *a, struct json *value, const struct json *copy)
+{
+    if (str_eq(json_str(value), json_path_str(copy, "formerNode")))
+        value->string = arena_str(a, json_path_str(copy, "node"));
+}
+
+/* The status follows a renamed node in the same write, or the epoch would lose its primary. */
+static void follow_rename(struct write *w, const struct json *copy)
+{
+    struct json *status =
+        json_set(w->a, w->object, "status", json_clone(w->a, json_get(w->object, "status")));
+    rename_value(w->a, json_get(status, "primary"), copy);
+    for (struct json *node = json_first(json_get(status, "nodes")); node; node = node->next)
+        rename_value(w->a, node, copy);
+    for (const struct json *r = json_first(json_get(status, "copies")); r; r = r->next)
+        rename_value(w->a, json_get(r, "node"), copy);
+}
+
+static void prepare_update(struct write *w)
+{
+    set_labels(w);
+    if (!cstr_eq(w->r->user.name, USER_NODE_RENAME) || !json_get(w->object, "status"))
+        return;
+    for (const struct json *c = json_first(json_path(w->object, "spec.copies")); c; c = c->next)
+        if (!replicated_copy(w->old, json_path_str(c, "node")) &&
+            replicated_copy(w->old, json_path_str(c, "formerNode")))
+            follow_rename(w, c);
 }
 
 static void check_copies(struct write *w, const struct field *f, const struct json *copies)
@@ -115,12 +143,22 @@ static void validate_update(struct write *w)
                         "a node can name only itself");
 }
 
+static int before_delete(struct write *w)
+{
+    if (!storage_is_replicated(
+            object_load(w->api, w->a, "", "persistentvolumes", STR(""), w->name, NULL)))
+        return 0;
+    return fail_conflict(w->r, w->resource, w->name,
+                         "its PersistentVolume exists: delete that, or its claim");
+}
+
 const struct kind kind_replicated_volume = {
     .group = MACHINE_GROUP,
     .resource = "replicatedvolumes",
     .flags = KIND_STATUS | KIND_STATUS_ONLY | KIND_GENERATION | KIND_CONDITIONAL,
     .prepare_create = set_labels,
-    .prepare_update = set_labels,
+    .prepare_update = prepare_update,
     .validate = validate,
     .validate_update = validate_update,
+    .before_delete = before_delete,
 };

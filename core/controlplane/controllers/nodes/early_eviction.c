@@ -37,8 +37,7 @@ bool early_eviction_is_on(const struct early_eviction *e, struct arena *a)
 
 /* ---- one pod ---- */
 
-/* The first toleration for a NoExecute taint of an unreachable node, as admission looks for it. */
-static const struct json *find_toleration(const struct json *spec)
+const struct json *early_eviction_find_toleration(const struct json *spec)
 {
     for (const struct json *t = json_first(json_get(spec, "tolerations")); t; t = t->next) {
         const struct str key = json_path_str(t, "key"), effect = json_path_str(t, "effect");
@@ -49,12 +48,12 @@ static const struct json *find_toleration(const struct json *spec)
 }
 
 /* The pod may be older than the setting. */
-static bool looks_defaulted(const struct early_eviction *e, const struct json *toleration)
+bool early_eviction_looks_defaulted(const struct ctl *c, const struct json *toleration)
 {
     const int64_t seconds = json_path_i64(toleration, "tolerationSeconds", -1);
     return str_is(json_path_str(toleration, "key"), UNREACHABLE) &&
            (seconds == DEFAULT_TOLERATION_SECONDS ||
-            seconds == json_path_i64(e->ctl->settings, "api.default_toleration_seconds",
+            seconds == json_path_i64(c->settings, "api.default_toleration_seconds",
                                      DEFAULT_TOLERATION_SECONDS));
 }
 
@@ -96,7 +95,7 @@ static const char *why_it_stays(const struct json *pod, const struct json *repla
 {
     if (!replacement)
         return "no ReplicaSet or ReplicationController would replace it";
-    if (find_toleration(replacement))
+    if (early_eviction_find_toleration(replacement))
         return "its template has its own toleration";
     if (json_path_str(replacement, "nodeName").n)
         return "its template names the node";
@@ -136,7 +135,8 @@ static bool consider(void *ctx, struct object *o)
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     const struct json *pod = object_json(o, &a);
     if (!pod || !ctl_pod_active(pod) ||
-        !looks_defaulted(s->e, find_toleration(json_get(pod, "spec"))))
+        !early_eviction_looks_defaulted(s->e->ctl,
+                                        early_eviction_find_toleration(json_get(pod, "spec"))))
         return true;
     const char *why = why_it_stays(pod, replacement_of(s->e, &a, o, pod));
     if (why)

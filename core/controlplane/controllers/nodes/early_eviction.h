@@ -18,6 +18,12 @@ int early_eviction_init(struct early_eviction *e, struct ctl_unit *u) MUST_CHECK
 /* By node_failure.early_eviction, or else by the cluster's switch. */
 bool early_eviction_is_on(const struct early_eviction *e, struct arena *a);
 
+/* A pod spec's first toleration for the NoExecute taint of an unreachable node, as admission looks
+ * for it; or NULL. */
+const struct json *early_eviction_find_toleration(const struct json *spec);
+/* Whether admission may have added it. It has not if the pod's template has one. */
+bool early_eviction_looks_defaulted(const struct ctl *c, const struct json *toleration);
+
 /* The node's pods that may go now, in the plan's arena. With `explain`, the others that have the
  * default tolerations get an event with the reason. -E_NOMEM. */
 int early_eviction_select(const struct early_eviction *e, struct plan *p, const char *node,

@@ -2,7 +2,8 @@
  * Completes the rename of a node. A machine with a new name registers a new Node. Its disk ID
  * (controlplane/join/disk_id.h) is then on two Leases, and once the old Node is no longer Ready:
  *
- *   1. PersistentVolumes that name the old Node are changed to name the new one.
+ *   1. PersistentVolumes and ReplicatedVolumes that name the old Node are changed to name the new
+ * one.
  *   2. Its Member, if any, is replaced by one of the new name. The replica stays the same.
  *      A worker gets none, since that would void its certificate
  * (controlplane/api/auth/node_names.h).
@@ -19,6 +20,7 @@
  */
 #include "controlplane/controllers/ctl_int.h"
 #include "kube/machine_api/node_certificates.h"
+#include "kube/volume/replicated.h"
 #include "kube/volume/storage.h"
 #include "lib/base/limits.h"
 #include "lib/base/str_buffer.h"
@@ -32,7 +34,7 @@ enum { CLOCK_SKEW_S = 30, DISK_DIGITS = 32, LOCATION_BYTES = 256 + DISK_DIGITS }
 
 struct renames {
     struct ctl_unit unit;
-    struct cache *leases, *nodes, *volumes, *members;
+    struct cache *leases, *nodes, *volumes, *records, *members;
 };
 
 struct renaming {
@@ -150,6 +152,26 @@ static bool move_volume(struct renaming *r, struct object *o)
     }
     if (moved)
         update(r, o, volume);
+    return true;
+}
+
+/* The API server renames it in the status. Its peer recognizes it by formerNode. */
+static bool move_record(struct renaming *r, struct object *o)
+{
+    struct json *record = object_mentions(o, str_of(r->from)) ? object_json(o, r->a) : NULL;
+    struct json *spec = json_get(record, "spec"), *copy = json_first(json_get(spec, "copies"));
+    while (copy && !str_is(json_path_str(copy, "node"), r->from))
+        copy = copy->next;
+    if (!copy || replicated_copy(record, str_of(r->to)))
+        return true;
+    json_set_cstr(r->a, copy, "node", r->to);
+    json_set_cstr(r->a, copy, "formerNode", r->from);
+    if (str_is(json_path_str(spec, "primary"), r->from))
+        json_set_cstr(r->a, spec, "primary", r->to);
+    if (str_is(json_path_str(spec, "promote.node"), r->from))
+        json_remove(spec, "promote");
+    plan_update(r->plan, arena_printf(r->a, REPLICATED_VOLUMES_PATH "/%s", o->name), record,
+                r->renames->records);
     return true;
 }
 
@@ -272,7 +294,10 @@ static void take_over(struct renaming *r)
         r->a, "Node %s was renamed to %s, which has its local volumes now", r->from, r->to);
     if (!path || !message)
         return;
-    cache_each(r->renames->volumes, visit_one, &(struct visit){r, move_volume});
+    cache_each(r->renames->records, visit_one, &(struct visit){r, move_record});
+    plan_barrier(r->plan); /* a volume that names the old node brings the key back */
+    if (!r->unfinished)
+        cache_each(r->renames->volumes, visit_one, &(struct visit){r, move_volume});
     if (r->unfinished)
         return;
     if (!is_worker(r->node))
@@ -435,5 +460,7 @@ int node_rename_start(struct ctl *ctl)
         rc = ctl_unit_listen(u, "/api/v1/nodes", node_changed, &c->nodes);
     if (rc == 0)
         rc = listen_to_located(u, "/api/v1/persistentvolumes", &c->volumes);
+    if (rc == 0)
+        rc = ctl_unit_cache(u, REPLICATED_VOLUMES_PATH, &c->records);
     return rc < 0 ? rc : listen_to_located(u, MEMBERS, &c->members);
 }

@@ -6,10 +6,10 @@
  * A key is a claim, or "/NAME" of a volume that no claim uses any more. A reconcile reads only that
  * object and those that it names, so no claim can hold up another. The node measures how many bytes
  * its disks have (storage/volume_capacity.h), and local_ledger.h knows how many are given.
+ * local_int.h names the files for replicated volumes.
  */
 #include "lib/codec/quantity.h"
-#include "controlplane/controllers/ctl_int.h"
-#include "controlplane/controllers/volumes/local_ledger.h"
+#include "controlplane/controllers/volumes/local_int.h"
 #include "kube/client/plan_outcome.h"
 #include "kube/volume/claim_metadata.h"
 #include "kube/volume/data_disks.h"
@@ -23,36 +23,9 @@
 #include "lib/release/format_gate.h"
 
 enum { OBJECT_BYTES = LIMIT_REQUEST_ARENA };
-enum { FORMAT_CHECK_MS = 60 * 1000, FREED_GATHER_MS = 1000 };
+enum { FORMAT_CHECK_MS = 60 * 1000 };
 
-struct locals {
-    struct ctl_unit unit;
-    struct cache *claims, *volumes, *nodes, *classes;
-    struct map told;
-    struct local_ledger ledger;
-    struct map waiting; /* claim -> the name of the node that has refused it */
-};
-
-/* A system disk, or a data disk that is ready. */
-struct pool {
-    struct storage_disk disk; /* its id is empty for the system disk */
-    int64_t given;
-};
-
-/* One claim or volume being looked at, and its node. */
-struct disk {
-    struct locals *u;
-    struct arena *a;
-    struct plan *p;
-    const char *key;
-    const char *node;
-    const struct json *object; /* the Node; NULL: there is none any more */
-    const struct json *data_disks, *capacities;
-    const struct json *source; /* of a clone: the volume that it copies */
-    struct pool pool;
-};
-
-static void read_node(struct disk *d, const char *name)
+void local_read_node(struct local_task *d, const char *name)
 {
     d->node = name;
     d->object = object_json(cache_get(d->u->nodes, "", name), d->a);
@@ -60,8 +33,7 @@ static void read_node(struct disk *d, const char *name)
     d->capacities = storage_capacities_of_node(d->a, d->object);
 }
 
-/* NULL: that data disk is not ready. */
-static const struct pool *pool_of(struct disk *d, struct str id)
+const struct local_pool *local_pool_of(struct local_task *d, struct str id)
 {
     struct storage_disk *disk = &d->pool.disk;
     *disk = (struct storage_disk){
@@ -71,35 +43,33 @@ static const struct pool *pool_of(struct disk *d, struct str id)
     if (id.n && !storage_disk_by_id(d->data_disks, id, disk))
         return NULL;
     disk->capacity_bytes = storage_capacity(d->capacities, id, disk->capacity_bytes);
-    d->a->failed |= local_ledger_complete(&d->u->ledger, d->u->volumes) < 0;
+    d->a->failed |= local_ledger_complete(&d->u->ledger, d->u->volumes, d->u->records) < 0;
     d->pool.given = local_ledger_given(&d->u->ledger, d->node, id);
     return &d->pool;
 }
 
-static const struct pool *pool_of_class(struct disk *d, const struct json *class)
+const struct local_pool *local_pool_named(struct local_task *d, struct str name)
 {
     struct storage_disk disk;
-    struct str name = storage_disk_name_of_class(class);
-    return !name.n ? pool_of(d, STR("")) : storage_disk_by_name(d->data_disks, name, &disk) ? pool_of(d, disk.id) : NULL;
+    return !name.n ? local_pool_of(d, STR("")) : storage_disk_by_name(d->data_disks, name, &disk) ? local_pool_of(d, disk.id) : NULL;
 }
 
-static int64_t left_in(const struct pool *pool)
+int64_t local_left_in(const struct local_pool *pool)
 {
     return pool->disk.capacity_bytes - pool->given;
 }
 
-/* The claim is reconciled again when its node changes, or has more room. */
-static void wait_for_node(struct disk *d)
+void local_wait_for_node(struct local_task *d, const char *name)
 {
-    char *node = mem_strdup(d->node);
+    char *node = mem_strdup(name);
+    mem_free(map_remove(&d->u->waiting, str_of(d->key)));
     if (!node || map_set(&d->u->waiting, str_of(d->key), node, NULL) < 0) {
         mem_free(node);
         d->a->failed = true;
     }
 }
 
-/* node NULL: any. */
-static void enqueue_waiting(struct locals *u, const char *node, int64_t delay_ms)
+void local_enqueue_waiting(struct locals *u, const char *node, int64_t delay_ms)
 {
     struct map_iter it;
     struct str key;
@@ -114,23 +84,23 @@ static void withdraw(void *unit, const char *claim)
 {
     struct locals *u = unit;
     if (local_ledger_withdraw(&u->ledger, claim))
-        enqueue_waiting(u, NULL, FREED_GATHER_MS);
+        local_enqueue_waiting(u, NULL, LOCAL_GATHER_MS);
 }
 
-static void promise(struct disk *d, const struct pool *pool, const char *volume, int64_t bytes, int64_t volume_bytes)
+void local_promise(struct local_task *d, const char *volume, int64_t bytes, int64_t volume_bytes)
 {
-    const struct local_promise what = {d->key, d->node, volume, pool->disk.id, bytes, volume_bytes};
+    const struct local_promise what = {d->key, d->node, volume, d->pool.disk.id, bytes, volume_bytes, d->port};
     d->a->failed |= local_ledger_promise(&d->u->ledger, &what) < 0;
     plan_on_failure(d->p, withdraw);
 }
 
-static void tell(struct disk *d, const struct json *about, const char *type, const char *reason, const char *message)
+void local_tell(struct local_task *d, const struct json *about, const char *type, const char *reason, const char *message)
 {
     if (message)
         ctl_tell_once(&d->u->told, d->p, about, type, reason, STORAGE_LOCAL, message);
 }
 
-static const char *amount(struct disk *d, int64_t bytes)
+const char *local_amount(struct local_task *d, int64_t bytes)
 {
     char text[QUANTITY_TEXT];
     struct quantity q = quantity_from_i64(bytes > 0 ? bytes & ~0xfffffLL : 0, QUANTITY_BINARY_SI);
@@ -138,15 +108,15 @@ static const char *amount(struct disk *d, int64_t bytes)
     return arena_strdup(d->a, text);
 }
 
-static const char *lacks_room(struct disk *d, const struct pool *pool, struct str wanted, const char *more)
+static const char *lacks_room(struct local_task *d, const struct local_pool *pool, struct str wanted, const char *more)
 {
     return arena_printf(d->a, "%snode %s has %s left for volumes, but the claim requests " STR_FMT "%s",
-                        pool->disk.id.n ? "the data disk of " : "", d->node, amount(d, left_in(pool)), STR_ARG(wanted), more);
+                        pool->disk.id.n ? "the data disk of " : "", d->node, local_amount(d, local_left_in(pool)), STR_ARG(wanted), more);
 }
 
 /* ---- claims that wait ---- */
 
-static bool is_encrypted(const struct disk *d, const struct json *claim, const struct json *class)
+bool local_is_encrypted(const struct local_task *d, const struct json *claim, const struct json *class)
 {
     return str_is(json_path_str(json_get(class, "parameters"), STORAGE_ENCRYPTED_PARAMETER), "true") ||
            str_is(storage_annotation(d->object, STORAGE_NODE_ENCRYPTS), "true") || storage_is_encrypted(d->source) ||
@@ -154,12 +124,12 @@ static bool is_encrypted(const struct disk *d, const struct json *claim, const s
 }
 
 /* What only the node can tell, it reports on the claim itself. */
-static const char *encryption_refusal(struct disk *d, const struct json *claim, const struct json *class)
+static const char *encryption_refusal(struct local_task *d, const struct json *claim, const struct json *class)
 {
     const struct json *value = json_get(json_get(class, "parameters"), STORAGE_ENCRYPTED_PARAMETER);
     if (value && !str_is(json_str(value), "true") && !str_is(json_str(value), "false"))
         return "the class's parameter " STORAGE_ENCRYPTED_PARAMETER " must be \"true\" or \"false\"";
-    if (!is_encrypted(d, claim, class))
+    if (!local_is_encrypted(d, claim, class))
         return NULL;
     if (!format_allows(ctl_format(d->u->unit.ctl), GATE_ENCRYPTED_VOLUMES)) {
         plan_requeue(d->p, FORMAT_CHECK_MS);
@@ -169,8 +139,22 @@ static const char *encryption_refusal(struct disk *d, const struct json *claim, 
                                                                   : "the selected node's release cannot encrypt volumes: upgrade it";
 }
 
+static const char *replication_refusal(struct local_task *d, const struct json *class)
+{
+    const struct json *value = json_get(json_get(class, "parameters"), STORAGE_REPLICAS_PARAMETER);
+    if (!value || str_is(json_str(value), "1"))
+        return NULL;
+    if (!storage_class_replicates(class))
+        return "the class's parameter " STORAGE_REPLICAS_PARAMETER " must be \"1\" or \"2\"";
+    if (!format_allows(ctl_format(d->u->unit.ctl), GATE_REPLICATED_VOLUMES)) {
+        plan_requeue(d->p, FORMAT_CHECK_MS);
+        return "volumes cannot be replicated until the cluster's upgrade is complete";
+    }
+    return storage_node_replicates(d->object) ? NULL : "the selected node's release cannot replicate volumes: upgrade it";
+}
+
 /* What a directory on one machine cannot be. NULL: nothing. */
-static const char *refusal(struct disk *d, const struct json *claim, const struct json *class)
+static const char *refusal(struct local_task *d, const struct json *claim, const struct json *class)
 {
     if (!str_is(json_path_str(class, "provisioner"), STORAGE_LOCAL))
         return "the claim's StorageClass does not exist, or is not one of " STORAGE_LOCAL;
@@ -197,29 +181,30 @@ static const char *refusal(struct disk *d, const struct json *claim, const struc
     if (json_path_str(claim, "spec.volumeAttributesClassName").n)
         return "claim.spec.volumeAttributesClassName is not supported by " STORAGE_LOCAL;
     for (const struct json *m = json_first(json_get(class, "parameters")); m; m = m->next)
-        if (!str_is(m->key, STORAGE_ENCRYPTED_PARAMETER) && (!str_is(m->key, STORAGE_DISK_PARAMETER) || !json_str(m).n)) {
+        if (!str_is(m->key, STORAGE_ENCRYPTED_PARAMETER) && !str_is(m->key, STORAGE_REPLICAS_PARAMETER) &&
+            (!str_is(m->key, STORAGE_DISK_PARAMETER) || !json_str(m).n)) {
             const char *why = arena_printf(d->a, "the class's parameter " STR_FMT " is unknown or empty; " STORAGE_LOCAL " takes only "
-                                           STORAGE_DISK_PARAMETER ", the name of a data disk, and " STORAGE_ENCRYPTED_PARAMETER, STR_ARG(m->key));
+                                           STORAGE_DISK_PARAMETER ", the name of a data disk, " STORAGE_REPLICAS_PARAMETER " and "
+                                           STORAGE_ENCRYPTED_PARAMETER, STR_ARG(m->key));
             return why ? why : "out of memory";
         }
     if (json_count(json_get(class, "mountOptions")))
         return "the class's mountOptions are not supported by " STORAGE_LOCAL;
     if (!storage_annotation(d->object, STORAGE_LOCAL_PATH).n)
         return arena_printf(d->a, "node %s has no storage for volumes", d->node);
-    return encryption_refusal(d, claim, class);
+    const char *why = replication_refusal(d, class);
+    return why ? why : encryption_refusal(d, claim, class);
 }
 
-static struct json *affinity(struct arena *a, const struct json *node)
+void local_add_affinity(struct arena *a, struct json *affinity, const char *name, const struct json *node)
 {
     const struct json *host = json_get(json_path(node, "metadata.labels"), "kubernetes.io/hostname");
-    struct json *x = json_new(a, JSON_OBJECT), *term = json_new(a, JSON_OBJECT), *affinity = json_new(a, JSON_OBJECT);
+    struct json *x = json_new(a, JSON_OBJECT), *term = json_new(a, JSON_OBJECT);
     json_set_cstr(a, x, "key", host ? "kubernetes.io/hostname" : "metadata.name");
     json_set_cstr(a, x, "operator", "In");
-    json_append(a, json_array_at(a, x, "values"),
-                json_new_str(a, host ? json_str(host) : json_path_str(node, "metadata.name")));
+    json_append(a, json_array_at(a, x, "values"), json_new_cstr(a, host ? json_cstr(host) : name));
     json_append(a, json_array_at(a, term, host ? "matchExpressions" : "matchFields"), x);
     json_append(a, json_array_at(a, json_object_at(a, affinity, "required"), "nodeSelectorTerms"), term);
-    return affinity;
 }
 
 static struct json *reference(struct arena *a, const struct json *claim)
@@ -243,8 +228,7 @@ static bool is_kept_when_deleted(const struct json *claim, const struct json *cl
     return storage_keeps_deleted(class);
 }
 
-/* An empty value removes it. True: the volume has changed. */
-static bool annotate(struct disk *d, struct json *volume, const char *key, struct str value)
+bool local_annotate(struct local_task *d, struct json *volume, const char *key, struct str value)
 {
     struct json *annotations = json_path(volume, "metadata.annotations");
     if (str_eq(value, storage_annotation(volume, key)))
@@ -256,17 +240,16 @@ static bool annotate(struct disk *d, struct json *volume, const char *key, struc
     return true;
 }
 
-static bool repeat_metadata(struct disk *d, struct json *volume, const struct json *claim)
+static bool repeat_metadata(struct local_task *d, struct json *volume, const struct json *claim)
 {
     const struct str text = storage_keeps_deleted(volume) ? storage_claim_metadata(d->a, claim) : STR("");
     if (!text.n || format_allows(ctl_format(d->u->unit.ctl), GATE_CLAIM_METADATA))
-        return annotate(d, volume, STORAGE_CLAIM_METADATA, text);
+        return local_annotate(d, volume, STORAGE_CLAIM_METADATA, text);
     plan_requeue(d->p, FORMAT_CHECK_MS);
     return false;
 }
 
-static struct json *new_volume(struct disk *d, const struct json *claim, const struct json *class, const char *name,
-                               struct str below)
+struct json *local_new_volume(struct local_task *d, const struct json *claim, const struct json *class, const char *name)
 {
     struct arena *a = d->a;
     struct json *v = json_new(a, JSON_OBJECT), *meta = json_object_at(a, v, "metadata"),
@@ -282,7 +265,7 @@ static struct json *new_volume(struct disk *d, const struct json *claim, const s
     if (is_kept_when_deleted(claim, class))
         json_set_cstr(a, json_get(meta, "annotations"), STORAGE_KEEP_DELETED, "true");
     repeat_metadata(d, v, claim);
-    if (is_encrypted(d, claim, class))
+    if (local_is_encrypted(d, claim, class))
         json_set_cstr(a, json_get(meta, "annotations"), STORAGE_ENCRYPTED, "true");
     if (d->source) {
         json_set_str(a, json_get(meta, "annotations"), STORAGE_CLONE_OF, json_path_str(d->source, "metadata.name"));
@@ -296,14 +279,25 @@ static struct json *new_volume(struct disk *d, const struct json *claim, const s
     json_set_str(a, spec, "storageClassName", storage_class_of(claim));
     json_set_cstr(a, spec, "volumeMode", "Filesystem");
     json_set(a, spec, "claimRef", reference(a, claim));
-    char *path = arena_printf(a, STR_FMT "/%s", STR_ARG(below), name);
+    char *path = arena_printf(a, STR_FMT "/%s", STR_ARG(d->pool.disk.path), name);
     json_set_cstr(a, json_object_at(a, spec, "local"), "path", path ? path : "");
-    json_set(a, spec, "nodeAffinity", affinity(a, d->object));
+    local_add_affinity(a, json_object_at(a, spec, "nodeAffinity"), d->node, d->object);
     return v;
 }
 
+void local_create_volume(struct local_task *d, const struct json *claim, const struct json *volume)
+{
+    const char *name = json_path_cstr(volume, "metadata.name");
+    plan_create(d->p, "/api/v1/persistentvolumes", volume, d->u->volumes, PLAN_TOLERATE_EXISTS);
+    plan_event_failed(d->p, claim, "ProvisioningFailed", STORAGE_LOCAL, "cannot create the volume");
+    char *message = d->source ? arena_printf(d->a, "Node %s is copying the source into volume %s", d->node, name)
+                              : arena_printf(d->a, "Successfully provisioned volume %s", name);
+    if (message)
+        plan_event_done(d->p, claim, d->source ? "Provisioning" : "ProvisioningSucceeded", STORAGE_LOCAL, message);
+}
+
 /* The scheduler looks for another node. */
-static void send_back(struct disk *d, struct json *claim)
+static void send_back(struct local_task *d, struct json *claim)
 {
     char *path = ctl_object_path(d->a, NULL, "v1", "persistentvolumeclaims", claim, NULL);
     json_remove(json_path(claim, "metadata.annotations"), STORAGE_SELECTED_NODE);
@@ -311,35 +305,33 @@ static void send_back(struct disk *d, struct json *claim)
         plan_update(d->p, path, claim, d->u->claims);
 }
 
-static void provision(struct disk *d, struct json *claim, const char *name)
+static void provision(struct local_task *d, struct json *claim, const char *name)
 {
     struct str class_name = storage_class_of(claim);
     const struct json *class = object_json(cache_get(d->u->classes, "", class_name.n ? class_name.p : ""), d->a);
-    int64_t size = storage_claim_size(claim);
-    const struct pool *pool = pool_of_class(d, class);
+    const int64_t size = storage_class_bytes(class, storage_claim_size(claim));
+    const bool is_placed = cache_get(d->u->records, "", name); /* by an earlier attempt */
+    const struct local_pool *pool = local_pool_named(d, storage_disk_name_of_class(class));
     const char *why = refusal(d, claim, class);
-    if (!d->object || (!why && (!pool || size > left_in(pool)))) {
-        tell(d, claim, "Warning", "ProvisioningFailed",
+    if (!d->object || (!why && !is_placed && (!pool || size > local_left_in(pool)))) {
+        local_tell(d, claim, "Warning", "ProvisioningFailed",
              !d->object ? arena_printf(d->a, "node \"%.253s\" not found", d->node)
              : !pool    ? arena_printf(d->a, "data disk \"" STR_FMT "\" is not ready on node %s",
                                        STR_ARG(storage_disk_name_of_class(class)), d->node)
-                        : lacks_room(d, pool, json_path_str(claim, "spec.resources.requests.storage"), ""));
+                        : lacks_room(d, pool, json_path_str(claim, "spec.resources.requests.storage"),
+                                     storage_class_replicates(class) ? ", and replication needs about 3% and 35Mi more" : ""));
         if (d->source)
-            wait_for_node(d);
+            local_wait_for_node(d, d->node);
         else
             send_back(d, claim);
     } else if (why) {
-        tell(d, claim, "Warning", "ProvisioningFailed", why);
-        wait_for_node(d);
+        local_tell(d, claim, "Warning", "ProvisioningFailed", why);
+        local_wait_for_node(d, d->node);
+    } else if (is_placed || storage_class_replicates(class)) {
+        replica_provision(d, claim, class, name);
     } else {
-        promise(d, pool, name, size, size);
-        plan_create(d->p, "/api/v1/persistentvolumes", new_volume(d, claim, class, name, pool->disk.path), d->u->volumes,
-                    PLAN_TOLERATE_EXISTS);
-        plan_event_failed(d->p, claim, "ProvisioningFailed", STORAGE_LOCAL, "cannot create the volume");
-        char *message = d->source ? arena_printf(d->a, "Node %s is copying the source into volume %s", d->node, name)
-                                  : arena_printf(d->a, "Successfully provisioned volume %s", name);
-        if (message)
-            plan_event_done(d->p, claim, d->source ? "Provisioning" : "ProvisioningSucceeded", STORAGE_LOCAL, message);
+        local_promise(d, name, size, size);
+        local_create_volume(d, claim, local_new_volume(d, claim, class, name));
     }
 }
 
@@ -366,12 +358,12 @@ static const char *source_refusal(struct arena *a, const struct object *o, const
     return NULL;
 }
 
-static struct object *volume_of(struct disk *d, const struct json *claim)
+static struct object *volume_of(struct local_task *d, const struct json *claim)
 {
     return cache_get(d->u->volumes, "", json_path_cstr(claim, "spec.volumeName"));
 }
 
-static void provision_clone(struct disk *d, struct json *claim, const char *name)
+static void provision_clone(struct local_task *d, struct json *claim, const char *name)
 {
     const char *source_name = storage_clone_source(claim);
     const struct object *source = cache_get(d->u->claims, json_path_cstr(claim, "metadata.namespace"), source_name);
@@ -379,10 +371,10 @@ static void provision_clone(struct disk *d, struct json *claim, const char *name
     const struct json *volume = object_json(o, d->a);
     const char *why = source_refusal(d->a, source, volume);
     if (why) {
-        tell(d, claim, "Warning", "ProvisioningFailed", arena_printf(d->a, "the source, claim %s, %s", source_name, why));
+        local_tell(d, claim, "Warning", "ProvisioningFailed", arena_printf(d->a, "the source, claim %s, %s", source_name, why));
     } else if (!o->deleting && str_is(json_path_str(volume, "status.phase"), "Bound")) {
         d->source = volume;
-        read_node(d, storage_node_of_volume(volume));
+        local_read_node(d, storage_node_of_volume(volume));
         provision(d, claim, name);
     }
 }
@@ -390,39 +382,41 @@ static void provision_clone(struct disk *d, struct json *claim, const char *name
 /* ---- volumes that are there ---- */
 
 /* A bad value, which an older release has accepted, may be too long for the volume. The node reports either. */
-static bool repeat_copy_options(struct disk *d, struct json *volume, const struct json *claim)
+static bool repeat_copy_options(struct local_task *d, struct json *volume, const struct json *claim)
 {
     static const char *const keys[] = {STORAGE_COPY_MODE, STORAGE_MAX_PAUSE_SECONDS};
     enum { VALUE_MAX_BYTES = 64 };
     bool changed = false;
     for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
         const struct str value = storage_annotation(claim, keys[i]);
-        changed |= annotate(d, volume, keys[i], value.n > VALUE_MAX_BYTES ? STR("too long") : value);
+        changed |= local_annotate(d, volume, keys[i], value.n > VALUE_MAX_BYTES ? STR("too long") : value);
     }
     return changed;
 }
 
 /* A claim that asks for more than it has gets it, if it is there. */
-static void grow(struct disk *d, struct json *volume, struct json *claim)
+static void grow(struct local_task *d, struct json *volume, struct json *claim)
 {
     const struct json *wanted = json_path(claim, "spec.resources.requests.storage");
     int64_t more = storage_claim_size(claim) - storage_volume_size(volume);
+    if (storage_is_replicated(volume) && (more > 0 || !replica_is_expanded(d, volume)))
+        return; /* replica_controller.c grows it */
     const char *resource = more > 0 ? "persistentvolumes" : "persistentvolumeclaims";
     struct json *object = more > 0 ? volume : claim;
     char *path = ctl_object_path(d->a, NULL, "v1", resource, object, more > 0 ? NULL : "status");
     if (more > 0)
-        read_node(d, storage_node_of_volume(volume));
-    const struct pool *pool = more > 0 ? pool_of(d, storage_disk_id_of_volume(volume)) : NULL;
+        local_read_node(d, storage_node_of_volume(volume));
+    const struct local_pool *pool = more > 0 ? local_pool_of(d, storage_disk_id_of_volume(volume)) : NULL;
     const char *expanded = NULL;
-    if (more > 0 && (!pool || more > left_in(pool))) {
-        tell(d, claim, "Warning", "VolumeResizeFailed",
-             pool ? lacks_room(d, pool, str_of(amount(d, more)), " more")
+    if (more > 0 && (!pool || more > local_left_in(pool))) {
+        local_tell(d, claim, "Warning", "VolumeResizeFailed",
+             pool ? lacks_room(d, pool, str_of(local_amount(d, more)), " more")
                   : arena_printf(d->a, "the volume's data disk is not ready on node %s", d->node));
-        wait_for_node(d);
+        local_wait_for_node(d, d->node);
         return;
     }
     if (more > 0) {
-        promise(d, pool, json_path_cstr(volume, "metadata.name"), more, storage_claim_size(claim));
+        local_promise(d, json_path_cstr(volume, "metadata.name"), more, storage_claim_size(claim));
         json_set_path(d->a, volume, "spec.capacity.storage", json_clone(d->a, wanted));
     } else if (quantity_text_value(json_path_str(claim, "status.capacity.storage")) < storage_volume_size(volume) &&
                str_is(json_path_str(claim, "status.phase"), "Bound")) {
@@ -438,27 +432,32 @@ static void grow(struct disk *d, struct json *volume, struct json *claim)
         plan_event_done(d->p, claim, "VolumeResizeSuccessful", STORAGE_LOCAL, expanded);
 }
 
-/* Its node is gone for good, and the disk with it: nobody is left to remove the directory. */
-static void let_go(struct disk *d, struct json *volume)
+bool local_remove_finalizer(struct json *object, const char *finalizer)
 {
-    struct json *list = json_path(volume, "metadata.finalizers");
-    char *path = ctl_object_path(d->a, NULL, "v1", "persistentvolumes", volume, NULL);
+    struct json *list = json_path(object, "metadata.finalizers");
     uint32_t at = 0;
     for (const struct json *f = json_first(list); f; f = f->next, at++)
-        if (str_is(json_str(f), STORAGE_LOCAL) && path) {
+        if (str_is(json_str(f), finalizer)) {
             json_remove_at(list, at);
-            plan_update(d->p, path, volume, d->u->volumes);
-            return;
+            return true;
         }
+    return false;
+}
+
+/* Its node is gone for good, and the disk with it: nobody is left to remove the directory. */
+static void let_go(struct local_task *d, struct json *volume)
+{
+    if (local_remove_finalizer(volume, STORAGE_LOCAL))
+        plan_update(d->p, ctl_object_path(d->a, NULL, "v1", "persistentvolumes", volume, NULL), volume, d->u->volumes);
 }
 
 /* True if the volume is changed. Without its class, it stays as it is. */
-static bool follow_class(struct disk *d, struct json *volume, const struct json *claim)
+static bool follow_class(struct local_task *d, struct json *volume, const struct json *claim)
 {
     const struct json *class = object_json(cache_get(d->u->classes, "", json_path_cstr(volume, "spec.storageClassName")), d->a);
     const bool kept = is_kept_when_deleted(claim, class);
     return class && kept != storage_keeps_deleted(volume) &&
-           annotate(d, volume, STORAGE_KEEP_DELETED, kept ? STR("true") : STR(""));
+           local_annotate(d, volume, STORAGE_KEEP_DELETED, kept ? STR("true") : STR(""));
 }
 
 static bool is_ours(const struct json *volume)
@@ -466,7 +465,7 @@ static bool is_ours(const struct json *volume)
     return str_is(storage_annotation(volume, STORAGE_PROVISIONED_BY), STORAGE_LOCAL) && storage_node_of_volume(volume)[0];
 }
 
-static void reconcile_bound(struct disk *d, struct json *claim)
+static void reconcile_bound(struct local_task *d, struct json *claim)
 {
     const struct object *o = volume_of(d, claim);
     struct json *volume = object_json(o, d->a);
@@ -486,13 +485,11 @@ static bool waits_for_volume(const struct json *claim)
     return str_is(storage_annotation(claim, STORAGE_PROVISIONER), STORAGE_LOCAL) && !json_path_str(claim, "spec.volumeName").n;
 }
 
-static void reconcile_claim(struct disk *d, const struct object *o)
+static void reconcile_claim(struct local_task *d, const struct object *o)
 {
     struct json *claim = object_json(o, d->a);
     const char *name = claim ? arena_printf(d->a, "pvc-%s", o->uid) : NULL;
     const struct str node = storage_annotation(claim, STORAGE_SELECTED_NODE);
-    withdraw(d->u, d->key);
-    mem_free(map_remove(&d->u->waiting, str_of(d->key)));
     if (!name)
         return;
     plan_report_failures(d->p, claim, STORAGE_LOCAL);
@@ -503,40 +500,47 @@ static void reconcile_claim(struct disk *d, const struct object *o)
     } else if (storage_clone_source(claim)[0]) {
         provision_clone(d, claim, name);
     } else if (node.n) {
-        read_node(d, node.p);
+        local_read_node(d, node.p);
         provision(d, claim, name);
     }
 }
 
-static void reconcile_volume(struct disk *d, const struct object *o)
+static void reconcile_volume(struct local_task *d, const struct object *o)
 {
     struct json *volume = object_json(o, d->a);
     const char *phase = json_path_cstr(volume, "status.phase");
     const bool deletes = str_is(json_path_str(volume, "spec.persistentVolumeReclaimPolicy"), "Delete");
-    if (!is_ours(volume))
-        return;
-    if (!o->deleting) {
-        if (deletes && cstr_eq(phase, "Released"))
-            plan_delete(d->p, ctl_object_path(d->a, NULL, "v1", "persistentvolumes", volume, NULL), o, NULL, d->u->volumes);
+    if (is_ours(volume) && !o->deleting && deletes && cstr_eq(phase, "Released")) {
+        plan_delete(d->p, ctl_object_path(d->a, NULL, "v1", "persistentvolumes", volume, NULL), o, NULL, d->u->volumes);
         return;
     }
-    read_node(d, storage_node_of_volume(volume));
+    if (!volume || storage_is_replicated(volume)) {
+        replica_reconcile(d, d->key + 1, volume);
+        return;
+    }
+    if (!is_ours(volume) || !o->deleting)
+        return;
+    local_read_node(d, storage_node_of_volume(volume));
     if (!d->object)
         let_go(d, volume);
-    else if (deletes && !cstr_eq(phase, "Bound") && !pool_of(d, storage_disk_id_of_volume(volume)))
-        tell(d, volume, "Warning", "VolumeFailedDelete",
+    else if (deletes && !cstr_eq(phase, "Bound") && !local_pool_of(d, storage_disk_id_of_volume(volume)))
+        local_tell(d, volume, "Warning", "VolumeFailedDelete",
              arena_printf(d->a, "its data disk is not ready on node %s. If the disk is gone for good, set the volume's "
                                 "persistentVolumeReclaimPolicy to Retain", d->node));
 }
 
 static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p, struct err *err)
 {
-    struct disk d = {.u = ctx, .a = a, .p = p, .key = key};
+    struct local_task d = {.u = ctx, .a = a, .p = p, .key = key};
     const char *ns, *name;
     int rc = controller_key(a, key, &ns, &name);
     if (rc < 0)
         return err_set(err, -rc, "key: %s", err_text(rc));
-    if (ns[0])
+    withdraw(d.u, key);
+    mem_free(map_remove(&d.u->waiting, str_of(key)));
+    if (cstr_eq(ns, REPLICA_NODE_KEYS))
+        replica_reconcile_node(&d, name);
+    else if (ns[0])
         reconcile_claim(&d, cache_get(d.u->claims, ns, name));
     else
         reconcile_volume(&d, cache_get(d.u->volumes, "", name));
@@ -577,19 +581,20 @@ static void volume_changed(void *unit, struct object *old, struct object *new)
     struct object *claim = cache_get(u->claims, json_path_cstr(volume, "spec.claimRef.namespace"),
                                      json_path_cstr(volume, "spec.claimRef.name"));
     if (local_ledger_update(&u->ledger, old, new))
-        enqueue_waiting(u, NULL, FREED_GATHER_MS);
+        local_enqueue_waiting(u, NULL, LOCAL_GATHER_MS);
     if (claim)
         enqueue_with_clones(u, claim);
     if (!new)
         map_remove(&u->told, str_of(old->uid));
-    else if (is_ours(volume))
-        enqueue(u, new);
+    if (storage_is_replicated(volume) || (new && is_ours(volume)))
+        enqueue(u, new ? new : old);
 }
 
 static void claim_changed(void *unit, struct object *old, struct object *new)
 {
     struct locals *u = unit;
     enqueue_with_clones(u, new ? new : old);
+    replica_claim_changed(u, new ? new : old);
     if (!new)
         map_remove(&u->told, str_of(old->uid));
 }
@@ -626,8 +631,9 @@ static void node_changed(void *unit, struct object *old, struct object *new)
     if (other_disks && here)
         cache_index_each(u->volumes, "storage", here, enqueue_if_deleting, u);
     if (other_disks || !same_annotation(was, is, STORAGE_NODE_ENCRYPTS) || !same_annotation(was, is, STORAGE_LOCAL_PATH) ||
-        !same_annotation(was, is, STORAGE_CAPACITY_ANNOTATION))
-        enqueue_waiting(u, name, 0);
+        !same_annotation(was, is, STORAGE_CAPACITY_ANNOTATION) || storage_node_replicates(was) != storage_node_replicates(is))
+        local_enqueue_waiting(u, name, 0);
+    replica_node_changed(u, name, was, is);
 }
 
 static void done(struct ctl_unit *unit)
@@ -636,6 +642,7 @@ static void done(struct ctl_unit *unit)
     map_done(&u->told, NULL);
     map_done(&u->waiting, mem_free);
     local_ledger_done(&u->ledger);
+    replica_done(u);
 }
 
 int local_volumes_start(struct ctl *c)
@@ -653,6 +660,8 @@ int local_volumes_start(struct ctl *c)
         rc = ctl_unit_listen(unit, "/api/v1/persistentvolumeclaims", claim_changed, &u->claims);
     if (rc == 0)
         rc = ctl_unit_listen(unit, "/api/v1/nodes", node_changed, &u->nodes);
+    if (rc == 0)
+        rc = replica_start(u);
     if (rc == 0)
         rc = cache_index_add(u->claims, "local", index_clone);
     return rc < 0 ? rc : cache_index_add(u->volumes, "storage", storage_index_volume);

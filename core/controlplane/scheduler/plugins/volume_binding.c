@@ -12,6 +12,7 @@
 #include "lib/base/limits.h"
 #include "kube/client/free_volumes.h"
 #include "lib/codec/quantity.h"
+#include "kube/volume/deleted_volumes.h"
 #include "kube/volume/volume_capacity.h"
 #include "kube/volume/volume_copy.h"
 
@@ -31,6 +32,7 @@ struct want {
 
 struct volumes_of_pod {
     struct json **bound; /* PersistentVolumes */
+    const struct sched_node **users; /* of each that is replicated: the node of its other pods, or NULL */
     size_t bound_count;
     struct want *wants;
     size_t want_count;
@@ -110,6 +112,29 @@ static void narrow_to_hosts(struct sched_part *p, const struct json *volume)
         sched_narrow(p, h.names, h.count, elsewhere);
 }
 
+struct users {
+    const char *primary;
+    const struct sched_node *node;
+};
+
+static void note_user(void *ctx, void *class)
+{
+    struct users *u = ctx;
+    const struct sched_share *share;
+    LIST_EACH (share, &((struct sched_class *)class)->shares, class_link)
+        if (share->count > share->ending && (!u->node || cstr_eq(share->node->name, u->primary)))
+            u->node = share->node;
+}
+
+/* Only one of a replicated volume's nodes can have it mounted. */
+static const struct sched_node *node_of_users(struct sched_part *p, const struct json *volume, const char *claim)
+{
+    struct users u = {storage_node_of_volume(volume), NULL};
+    if (storage_is_replicated(volume))
+        sched_classes_of_claim(p->cycle->state, p->cycle->pod.namespace, str_of(claim), note_user, &u);
+    return u.node;
+}
+
 static enum sched_verdict add_claim(struct sched_part *p, struct volumes_of_pod *v,
                                     struct map *seen, const struct json *source)
 {
@@ -143,6 +168,7 @@ static enum sched_verdict add_claim(struct sched_part *p, struct volumes_of_pod 
     struct json *volume = object_json(cache_get(b->volumes, "", volume_name), a);
     if (!volume)
         return never(p, "node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)");
+    v->users[v->bound_count] = node_of_users(p, volume, name);
     v->bound[v->bound_count++] = volume;
     narrow_to_hosts(p, volume);
     return SCHED_YES;
@@ -167,9 +193,10 @@ static enum sched_verdict pre_filter(struct sched_part *p)
         return SCHED_SKIP;
     if (v) {
         v->bound = arena_zalloc(a, most * sizeof *v->bound);
+        v->users = arena_zalloc(a, most * sizeof *v->users);
         v->wants = arena_zalloc(a, most * sizeof *v->wants);
     }
-    if (!v || !v->bound || !v->wants)
+    if (!v || !v->bound || !v->users || !v->wants)
         return never(p, NULL);
     enum sched_verdict verdict = SCHED_YES;
     struct map seen = {0};
@@ -210,32 +237,13 @@ static const struct object *choose_free(struct sched_part *p, const struct want 
     return volume ? cache_get(s.volumes, "", json_path_cstr(volume, "metadata.name")) : NULL;
 }
 
-/* allowedTopologies: a term of which each label has one of the values. */
-static bool allowed_here(const struct json *class, const struct sched_node *node)
-{
-    const struct json *terms = json_get(class, "allowedTopologies");
-    for (const struct json *t = json_first(terms); t; t = t->next) {
-        const struct json *x = json_first(json_get(t, "matchLabelExpressions"));
-        for (; x; x = x->next) {
-            const struct json *has = json_get_str(node->labels, json_path_str(x, "key")), *v = json_first(json_get(x, "values"));
-            while (v && !(has && str_eq(json_str(v), json_str(has))))
-                v = v->next;
-            if (!v)
-                break;
-        }
-        if (!x)
-            return true;
-    }
-    return !json_count(terms);
-}
-
 static const char none_here[] = "node(s) didn't find available persistent volumes to bind";
 
 static const char *cannot_provision(struct sched_part *p, const struct want *w, const struct sched_node *node)
 {
     struct str before = storage_annotation(w->claim, STORAGE_SELECTED_NODE);
     const char *provisioner = json_path_cstr(w->class, "provisioner");
-    if (!provisioner[0] || cstr_eq(provisioner, "kubernetes.io/no-provisioner") || !allowed_here(w->class, node))
+    if (!provisioner[0] || cstr_eq(provisioner, "kubernetes.io/no-provisioner") || !storage_class_allows(w->class, node->labels))
         return none_here;
     if (before.n && !str_is(before, node->name))
         return none_here;
@@ -257,15 +265,18 @@ static const char *lacks_local_space(struct sched_part *p, const struct want *w,
     struct storage_disk disk = {.capacity_bytes = node->allocatable.storage_bytes - node->requested.storage_bytes};
     if (!(node->features & SCHED_LOCAL_VOLUMES))
         return "node(s) run another kubelet, which has no local volumes";
+    if (storage_class_replicates(w->class) && !(node->features & SCHED_REPLICATED_VOLUMES))
+        return "node(s) run a release without replicated volumes";
     if (name.n && !storage_disk_by_name(node->data_disks, name, &disk))
         return "node(s) didn't have the StorageClass's data disk ready";
     int64_t left = storage_capacity(node->capacities, disk.id, disk.capacity_bytes) - volumes_given(self_of(p), node->name, disk.id);
     for (const struct want *o = v->wants; o <= w; o++) {
         if (!takes_local_space(o) || !str_eq(storage_disk_name_of_class(o->class), name))
             continue;
-        if (o->size > left)
+        const int64_t bytes = storage_class_bytes(o->class, o->size);
+        if (bytes > left)
             return "node(s) did not have enough free storage";
-        left -= o->size;
+        left -= bytes;
     }
     return NULL;
 }
@@ -275,9 +286,12 @@ static enum sched_verdict filter(struct sched_part *p, const struct sched_node *
     struct volumes_of_pod *v = p->data;
     for (size_t i = 0; i < v->want_count; i++)
         v->wants[i].chosen = NULL;
-    for (size_t i = 0; i < v->bound_count; i++)
+    for (size_t i = 0; i < v->bound_count; i++) {
         if (!storage_reaches(v->bound[i], node->name, node->labels))
             return never(p, elsewhere);
+        if (v->users[i] && v->users[i] != node)
+            return never(p, "node(s) had a replicated volume that a pod on another node uses");
+    }
     for (struct want *w = v->wants; w < v->wants + v->want_count; w++) {
         const char *why = NULL;
         if (w->promised && cstr_eq(w->promised, node->name))
@@ -296,8 +310,10 @@ static enum sched_verdict filter(struct sched_part *p, const struct sched_node *
 static uint64_t basis(struct sched_part *p, struct buf *key)
 {
     const struct volumes_of_pod *v = p->data;
-    for (size_t i = 0; i < v->bound_count; i++)
+    for (size_t i = 0; i < v->bound_count; i++) {
         json_write(key, json_path(v->bound[i], "spec.nodeAffinity"));
+        buf_puts(key, v->users[i] ? v->users[i]->name : "");
+    }
     for (const struct want *w = v->wants; w < v->wants + v->want_count; w++) {
         json_write(key, json_get(w->claim, "spec"));
         json_write_string(key, storage_annotation(w->claim, STORAGE_SELECTED_NODE));
@@ -306,11 +322,25 @@ static uint64_t basis(struct sched_part *p, struct buf *key)
     return v->want_count ? self_of(p)->generation + self_of(p)->csi_capacity.generation : 0;
 }
 
-/* Pods and local volumes share a disk. */
+static bool has_replicated_volume(const struct volume_binding *b, const struct sched_class *class)
+{
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    for (const struct json *v = json_first(json_path(class->tree, "spec.volumes")); v && b->claims; v = v->next) {
+        const struct object *claim = cache_get(b->claims, class->namespace->name, json_path_cstr(v, "persistentVolumeClaim.claimName"));
+        const struct object *volume = cache_get(b->volumes, "", json_path_cstr(object_json(claim, &a), "spec.volumeName"));
+        if (volume && object_mentions(volume, STR(STORAGE_REPLICATED)))
+            return true;
+    }
+    return a.failed;
+}
+
+/* Pods and local volumes share a disk, and a pod holds others to the node of its replicated volume. */
 static bool helps(void *self, const struct sched_class *waiting, const struct sched_event *event)
 {
-    (void)self, (void)waiting;
-    return event->change != SCHED_POD_REMOVED || event->class->requests.storage_bytes;
+    if (event->change == SCHED_NODE_CHANGED || (event->change == SCHED_POD_REMOVED && event->class->requests.storage_bytes))
+        return true;
+    return event->class && event->class->namespace == waiting->namespace && has_replicated_volume(self, event->class);
 }
 
 /* ---- scores (KEP-4049) ---- */
@@ -321,6 +351,9 @@ static enum sched_verdict pre_score(struct sched_part *p, struct sched_node *con
     (void)nodes, (void)count;
     for (size_t i = 0; v && i < v->want_count; i++)
         if (v->wants[i].any_free || v->wants[i].tracks_capacity)
+            return SCHED_YES;
+    for (size_t i = 0; v && i < v->bound_count; i++)
+        if (storage_is_replicated(v->bound[i]))
             return SCHED_YES;
     return SCHED_SKIP;
 }
@@ -381,6 +414,12 @@ static int64_t score(struct sched_part *p, const struct sched_node *node)
         sum += one < 0 ? 0 : one;
         classes += one >= 0;
     }
+    for (size_t i = 0; i < v->bound_count; i++) { /* the primary need not move */
+        if (!storage_is_replicated(v->bound[i]))
+            continue;
+        sum += cstr_eq(storage_node_of_volume(v->bound[i]), node->name) ? SCHED_SCORE_MAX : 0;
+        classes++;
+    }
     return classes ? (sum + classes / 2) / classes : 0;
 }
 
@@ -400,7 +439,8 @@ static int reserve(struct sched_part *p, const struct sched_node *node)
         const struct json *chosen = object_json(w->chosen, p->cycle->arena);
         if (p->cycle->arena->failed ||
             (w->promised ? volume_wait_join(v->wait, w->key)
-                         : volume_wait_add(v->wait, w->key, w->claim, chosen, takes_local_space(w) ? w->size : 0, disk.id)) < 0) {
+                         : volume_wait_add(v->wait, w->key, w->claim, chosen,
+                                           takes_local_space(w) ? storage_class_bytes(w->class, w->size) : 0, disk.id)) < 0) {
             volume_wait_free(v->wait);
             v->wait = NULL;
         }
@@ -442,7 +482,7 @@ static void pre_bind(struct sched_part *p, const char *node)
 const struct sched_plugin sched_volume_binding = {
     .name = "VolumeBinding",
     .weight = 1,
-    .changes = SCHED_NODE_CHANGED | SCHED_POD_REMOVED,
+    .changes = SCHED_NODE_CHANGED | SCHED_POD_REMOVED | SCHED_NODE_GONE,
     .start = volume_binding_start,
     .stop = volume_binding_stop,
     .pre_filter = pre_filter,

@@ -407,6 +407,22 @@ static void tell_users(struct volume_binding *b, const char *ns, const char *cla
         cache_index_each(b->pods, "claim", key, b->host->retry_pod, b->host);
 }
 
+static void give(struct volume_binding *b, struct str node, struct str disk_id, int64_t bytes)
+{
+    char text[DISK_KEY_BYTES];
+    struct str key = disk_key(node, disk_id, text);
+    int64_t *given = map_get(&b->given, key);
+    touch_named(b, node);
+    if (!given && (given = mem_zalloc(sizeof *given)) && map_set(&b->given, key, given, NULL) < 0) {
+        mem_free(given);
+        given = NULL;
+    }
+    if (given)
+        *given += bytes;
+    if (given && !*given)
+        mem_free(map_remove(&b->given, key));
+}
+
 /* by: 1 or -1 */
 static void count(struct volume_binding *b, struct object *o, int by)
 {
@@ -421,18 +437,12 @@ static void count(struct volume_binding *b, struct object *o, int by)
         b->host->retry(b->host, &sched_volume_binding, false);
     if (!node)
         return;
-    touch_named(b, json_str(node));
-    char text[DISK_KEY_BYTES];
-    struct str key = disk_key(json_str(node), storage_disk_id_of_volume(volume), text);
-    int64_t *given = map_get(&b->given, key);
-    if (!given && (given = mem_zalloc(sizeof *given)) && map_set(&b->given, key, given, NULL) < 0) {
-        mem_free(given);
-        given = NULL;
-    }
-    if (given)
-        *given += by * storage_volume_size(volume);
-    if (given && !*given)
-        mem_free(map_remove(&b->given, key));
+    const struct json *placement = storage_placement(&a, volume);
+    if (!placement)
+        give(b, json_str(node), storage_disk_id_of_volume(volume), by * storage_volume_size(volume));
+    for (const struct json *c = json_first(json_get(placement, "copies")); c; c = c->next)
+        give(b, json_path_str(c, "node"), json_path_str(c, "diskID"),
+             by * replicated_copy_bytes(json_path_i64(placement, "deviceBytes", 0)));
 }
 
 static void volume_changed(void *ctx, struct object *old, struct object *new)

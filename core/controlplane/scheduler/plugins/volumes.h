@@ -4,6 +4,7 @@
 
 #include "controlplane/scheduler/plugins/csi_capacity.h"
 #include "kube/volume/data_disks.h"
+#include "kube/volume/replicated.h"
 #include "kube/volume/storage.h"
 
 struct volume_binding {

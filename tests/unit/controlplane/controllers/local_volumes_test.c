@@ -37,10 +37,17 @@ static const char *volume(const char *size, const char *metadata, const char *ph
     return text;
 }
 
+static void start(struct unit_fixture *f)
+{
+    unit_start(f, local_volumes_start);
+    unit_list(f, "/apis/machine.keelson.dev/v1alpha1/replicatedvolumes", 10, "");
+    unit_list(f, "/api/v1/pods", 10, "");
+}
+
 static void open_with(struct unit_fixture *f, const char *nodes, const char *volumes, const char *claims)
 {
     unit_open(f);
-    unit_start(f, local_volumes_start);
+    start(f);
     unit_list(f, CLASSES, 10, CLASS);
     unit_list(f, NODES, 10, nodes);
     unit_list(f, VOLUMES, 10, volumes);
@@ -192,7 +199,7 @@ static void a_volume_is_encrypted_as_requested_or_not_created(void **state)
         uint32_t format = cases[i].format;
         unit_open(&f);
         f.ctl.format = (struct stored_format){.current = format_at, .ctx = &format};
-        unit_start(&f, local_volumes_start);
+        start(&f);
         unit_list(&f, CLASSES, 10, cases[i].class);
         unit_list(&f, NODES, 10, cases[i].node);
         unit_list(&f, VOLUMES, 10, "");
@@ -214,7 +221,7 @@ static void a_clone_waits_for_its_stored_format(void **state)
         struct unit_fixture f;
         unit_open(&f);
         f.ctl.format = (struct stored_format){.current = format_at, .ctx = &format};
-        unit_start(&f, local_volumes_start);
+        start(&f);
         unit_list(&f, CLASSES, 10, CLASS);
         unit_list(&f, NODES, 10, NODE);
         unit_list(&f, VOLUMES, 10, volume("1Gi", "", "Bound"));
@@ -231,7 +238,7 @@ static void large_claims_of_one_namespace_hold_up_no_other(void **state)
     struct unit_fixture f;
     (void)state;
     unit_open(&f);
-    unit_start(&f, local_volumes_start);
+    start(&f);
     unit_list(&f, CLASSES, 10, CLASS);
     unit_list(&f, NODES, 10, NODE);
     unit_list(&f, VOLUMES, 10, "");
@@ -300,7 +307,7 @@ static void metadata_is_kept_only_once_no_node_can_roll_back(void **state)
     (void)state;
     unit_open(&f);
     f.ctl.format = (struct stored_format){.current = format_at, .ctx = &format};
-    unit_start(&f, local_volumes_start);
+    start(&f);
     unit_list(&f, CLASSES, 10, "");
     unit_list(&f, NODES, 10, NODE);
     unit_list(&f, VOLUMES, 10,

@@ -3,6 +3,7 @@
 #include "controlplane/api/kinds/node_selector_values.h"
 #include "controlplane/api/kinds/pods/spec_diff.h"
 #include "controlplane/api/kinds/storage/volume_source.h"
+#include "kube/volume/replicated.h"
 #include "lib/codec/names.h"
 #include "lib/codec/quantity.h"
 
@@ -248,7 +249,8 @@ static void validate_update(struct write *w)
                           json_get(old, "volumeMode"));
     const struct json *affinity = json_get(old, "nodeAffinity");
     if (!json_absent(affinity) && !json_equal(affinity, json_get(spec, "nodeAffinity")) &&
-        !cstr_eq(w->r->user.name, USER_NODE_RENAME))
+        !cstr_eq(w->r->user.name, USER_NODE_RENAME) &&
+        !(storage_is_replicated(w->old) && cstr_eq(w->r->user.name, REPLICATED_CONTROLLER_USER)))
         field_invalid(&w->errors, FIELD(NULL, "nodeAffinity"), json_get(spec, "nodeAffinity"),
                       "field is immutable, except for updating from beta label to GA");
 }
