@@ -138,10 +138,10 @@ static bool consider(void *ctx, struct object *o)
 {
     struct search *s = ctx;
     CLEANUP_ARENA struct arena scratch;
+    arena_init(&scratch, LIMIT_REQUEST_ARENA);
     struct local_task d = *s->d;
     if (replicated_copy(s->record, str_of(o->name)))
         return true;
-    arena_init(&scratch, LIMIT_REQUEST_ARENA);
     d.a = &scratch;
     local_read_node(&d, o->name);
     const enum obstacle obstacle = find_obstacle(s, &d);
