@@ -375,6 +375,9 @@ $(BUILD)/deaths_test: $(patsubst %,$(BUILD)/obj/tests/fault/%.o,deaths_test two_
 # For tests/lib/restic_steps.py.
 $(BUILD)/restic_step: $(BUILD)/obj/tests/fault/restic_step.o $(below_ship)
 	@$(call LINK_ship,-s $^)
+# For tests/boot/replica_driver_long.py.
+$(BUILD)/replica_step: $(patsubst %.c,$(BUILD)/obj/%.o,tests/fault/replica_step.c $(wildcard tests/sim/drbd/*.c)) $(below_ship)
+	@$(call LINK_ship,-s $^)
 # For tests/lib/hardening.py.
 hardened-programs: all $(TOOLS) $(BUILD)/planted_errors
 $(BUILD)/planted_errors: $(BUILD)/obj/tests/fault/planted_errors.o $(BUILD)/core_base.a
@@ -447,7 +450,7 @@ test-long:
 	@$(call check_only,$(LONG)) $(call check_number,MINUTES)
 	@image/prerequisites test-system
 	+@$(if $(LONG_PROGS),$(call build,$(LONG_PROGS)))
-	+@$(if $(filter-out tests/sim/% tests/fuzz/% tests/unit/sweeps%,$(LONG)),$(call build,all $(if $(filter tests/cluster/%,$(LONG)),asan $(BUILD)/counted/keelson $(BUILD)/restic_step) $(BUILD)/deaths_test,$(BUILD)/keelson.img))
+	+@$(if $(filter-out tests/sim/% tests/fuzz/% tests/unit/sweeps%,$(LONG)),$(call build,all $(if $(filter tests/cluster/%,$(LONG)),asan $(BUILD)/counted/keelson $(BUILD)/restic_step) $(BUILD)/deaths_test $(BUILD)/replica_step,$(BUILD)/keelson.img))
 	@$(RUN) --cgroups /sys/fs/cgroup --history $(HISTORY) $(if $(AGAIN),--again) $(MINUTES:%=--budget %) -j $(JOBS) -t 7200 $(LONG)
 check-oom: $(filter %_oom_test,$(UNIT_PROGS))
 	@$(RUN) -j $(JOBS) $^

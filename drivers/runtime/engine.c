@@ -236,6 +236,7 @@ static const struct runtime_ops ops = {
     .disk_space = disk_space_measure,
     .volume_remove = local_volumes_remove,
     .deleted_volume = deleted_volumes_call,
+    .replica = replicas_call,
     .host_path = pod_volumes_host_path,
     .volume_dir = volume_dirs_call,
     .image_pull = image_pull,
@@ -334,6 +335,7 @@ int engine_open(const struct engine_options *o, struct engine **ret_engine, stru
     unanswered_init(&e->unanswered, o->loop);
     list_init(&e->waiting);
     list_init(&e->to_walk);
+    list_init(&e->replica_calls);
     buf_init(&e->message, SHIM_MSG_BYTES);
     record_boot_id(e->boot_id);
     e->next_session = (uint64_t)loop_now_ns(e->loop); /* shims still know the sessions of an earlier engine */
@@ -387,6 +389,7 @@ void engine_close(struct engine *e)
     check_network_close(e);
     workers_done(&e->workers);
     volume_copies_close(e);
+    replicas_close(e);
     host_check_free(e->host);
     map_iter_init(&e->pods, &it);
     while (map_iter_next(&e->pods, &it, &key, &value))

@@ -42,6 +42,7 @@ struct engine {
     struct list waiting; /* calls of `state` until then */
     struct list to_walk; /* calls of `usage` that wait for a walker */
     unsigned walkers;
+    struct list replica_calls; /* those that have not ended, oldest first */
     uint64_t next_session;
     uint64_t *current_copy; /* shared with workers: the hash of the ID of the volume copy that may go on; or NULL */
     char boot_id[40];
@@ -251,6 +252,10 @@ void session_free(struct session *s);
 
 void deleted_volumes_call(void *self, enum deleted_volume_action action, const char *path, struct str record,
                           runtime_streams_fn *done, void *ctx);
+
+/* ---- replicas.c ---- */
+void replicas_call(void *self, const struct replica_call *call, runtime_streams_fn *done, void *ctx);
+void replicas_close(struct engine *e);
 
 /* ---- local_volumes.c ---- */
 struct statvfs;

@@ -5,6 +5,8 @@
 #include <fcntl.h>
 
 #include "kernel-glue/abi/path.h"
+#include "lib/codec/little_endian.h"
+#include "lib/port/crypto.h"
 #include "lib/port/file.h"
 
 #define KEY_ID_FILE ".volume-key-id"
@@ -18,6 +20,17 @@ static bool read_key_id(int parent_fd, struct fscrypt_key_id *ret_id)
         return false;
     memcpy(ret_id, bytes, n);
     return true;
+}
+
+/* A pod that ran as the key's owner could remove it, so that user is as secret as the key. */
+int volume_encryption_add_key(int dir_fd, const uint8_t key[FSCRYPT_MASTER_KEY_BYTES],
+                              struct fscrypt_key_id *ret_id, struct err *err)
+{
+    uint8_t digest[SHA256_BYTES];
+    sha256_of(str_make(key, FSCRYPT_MASTER_KEY_BYTES), digest);
+    const uid_t owner = (uid_t)INT32_MAX + 1 + (uid_t)(le_get(digest, 4) % INT32_MAX);
+    const int rc = fscrypt_add_key(dir_fd, key, owner, ret_id);
+    return rc < 0 ? err_set(err, -rc, "the kernel refuses the key: %s", strerror(errno)) : 0;
 }
 
 int volume_encryption_set_key(int parent_fd, const struct fscrypt_key_id *id, struct err *err)

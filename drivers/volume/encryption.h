@@ -8,6 +8,9 @@
 
 #include "kernel-glue/abi/fscrypt.h"
 
+/* Gives the key to the kernel, for the file system of dir_fd. */
+int volume_encryption_add_key(int dir_fd, const uint8_t key[FSCRYPT_MASTER_KEY_BYTES],
+                              struct fscrypt_key_id *ret_id, struct err *err) MUST_CHECK;
 /* Makes this the key of new directories. It must be stored durably before. */
 int volume_encryption_set_key(int parent_fd, const struct fscrypt_key_id *id,
                               struct err *err) MUST_CHECK;

@@ -15,6 +15,7 @@
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/quota.h"
 #include "lib/port/repair.h"
+#include "lib/port/replica.h"
 
 #define CLAIM_ATTRIBUTE "trusted.keelson.claim" /* pods and archives do not see it */
 
@@ -53,6 +54,9 @@ int local_volume_open_parent(const struct local_volumes *own, const char *path, 
         return err_set(err, E_INVALID, "%s: volumes are created below %s and on data disks only",
                        path, own->path);
     const int rc = data_disk_dir_open(parent, ret_fd, &why);
+    if (rc < 0 && strstr(parent, "/" REPLICA_MOUNTS "/pvc-"))
+        return err_set(err, -rc, "the replicated volume is not mounted for writing on this node; see "
+                                 "kubectl describe replicatedvolume %s", name_of(path));
     return rc < 0 ? err_set(err, -rc, "%s; see status.dataDisks of the node's NodeMachine", why.text)
                   : 0;
 }

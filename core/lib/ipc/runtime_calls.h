@@ -172,10 +172,10 @@
       MEMBER(pods),                                                                                \
       MEMBER(max_pause_ms), MEMBER(directory), MEMBER(kept), MEMBER_CHECK(check_volume_copy))      \
     X(replica_call, MEMBER(action, .max = REPLICA_ACTIONS - 1), MEMBER(name), MEMBER(directory),   \
-      MEMBER(port), MEMBER(device_bytes), MEMBER(size_bytes), MEMBER(state),                       \
+      MEMBER(port), MEMBER(device_bytes), MEMBER(state),                                           \
       MEMBER(create, .max = REPLICA_REBUILD), MEMBER(verify), MEMBER(force), MEMBER(format),       \
       MEMBER(undelete), MEMBER_STRUCT(net_addr, address), MEMBER_STRUCT(net_addr, peer_address),   \
-      MEMBER(secret), MEMBER(key), MEMBER(claim))                                                  \
+      MEMBER(secret), MEMBER(key))                                                                 \
     X(runtime_room, MEMBER(size_bytes), MEMBER(free_bytes), MEMBER(available_bytes),               \
       MEMBER(inodes), MEMBER(inodes_free))                                                         \
     X(disk_space_request, MEMBER(directory), MEMBER(grants), MEMBER(grants_unknown), MEMBER(keep), \

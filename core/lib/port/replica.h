@@ -18,7 +18,7 @@
  * loses a peer which was in sync suspends all I/O, until it reconnects or gets REPLICA_PROMOTE.
  * A disk is detached on its first error.
  *
- * Calls for one NAME run one after another, also across a restart of the caller. REPLICA_MOUNT and
+ * Calls for one port run one after another, also across a restart of the caller. REPLICA_MOUNT and
  * REPLICA_UNMOUNT hang while I/O is suspended, so they wait only for each other. No other action
  * waits for the device's I/O. Each may be repeated, and may follow one that was interrupted.
  */
@@ -45,12 +45,13 @@ enum {
 
 enum replica_action {
     /* Uses no other member, and starts no process. streams->out is the text of /proc/drbd
-     * (drbd_status.h); it is empty while the module is not loaded. */
+     * (drbd_status.h); it is empty unless Keelson has loaded the module. */
     REPLICA_STATUS,
     /* streams->out is a file of enum replica_field. With `undelete`, a deleted volume of that name
      * is restored first (deleted_volume.h). Refills holes in `data`. Loads no module.
      * -E_UNSUPPORTED: the host lacks the module or a tool, or uses DRBD itself; the message names
-     * the remedy. -E_UNAVAILABLE: the disk is absent. */
+     * the remedy. -E_UNAVAILABLE: the disk is absent. -E_EXISTS, also from REPLICA_PROMOTE,
+     * REPLICA_CONNECT and REPLICA_MOUNT: the port's device is that of another volume. */
     REPLICA_INSPECT,
     /* Makes the copy the primary, without a connection. In this order:
      *   1. Disconnects by force, and waits until the device is StandAlone.
@@ -59,19 +60,21 @@ enum replica_action {
      *   4. Stores `state`.
      *   5. Grows the files and the device to device_bytes, and attaches the disk if need be.
      *   6. Resumes suspended I/O, and promotes. Only with `force` may the disk be Outdated, and
-     *      it may never be Inconsistent (-E_CORRUPT). */
+     *      it may never be Inconsistent; that is -E_CORRUPT, before step 4.
+     * If only the growth fails, the other steps are still made; REPLICA_CONNECT tries it again. */
     REPLICA_PROMOTE,
     /* Makes the copy a secondary without a connection: takes the device down, applies `create`,
-     * stores `state`, grows the files, applies the activity log, and attaches the disk with
-     * fencing. -E_BUSY: it is the primary. */
+     * grows the files, applies the activity log, stores `state`, and attaches the disk with
+     * fencing, so never as UpToDate. -E_BUSY: it is the primary. */
     REPLICA_JOIN,
     /* Stores `state`, turns fencing on, and connects; an earlier connection is ended by force.
-     * Does not wait for the peer. */
+     * Does not wait for the peer. Completes a growth to device_bytes first. -E_CONFLICT: no disk
+     * is attached. */
     REPLICA_CONNECT,
     REPLICA_DISCONNECT, /* by force: the peer is not told, and no disk is marked as outdated */
     /* Mounts the primary, or grows what is mounted to fill the device. With `format`, a device
-     * without a superblock is formatted, and the volume's directory is created. Checks a file
-     * system that has errors. Gives `key` to the kernel, and limits the directory to size_bytes. */
+     * without a superblock is formatted, and gets the directory keelson-ID. Checks a file system
+     * that has errors, and gives `key` to the kernel. -E_CONFLICT: it is not the primary. */
     REPLICA_MOUNT,
     /* Kills the processes that have a file of it open, and removes all its mounts, also in other
      * namespaces. */
@@ -83,8 +86,8 @@ enum replica_action {
      * writes that only the local disk has, so it first kills as REPLICA_DEMOTE does. Then it
      * disconnects and detaches by force, and resumes. All later I/O fails. */
     REPLICA_ABANDON,
-    /* Removes the device of a secondary, after REPLICA_DISCONNECT, and its loop devices. It needs
-     * only `port`. The files stay. */
+    /* Removes the device of a secondary, after REPLICA_DISCONNECT, and its loop devices. The files
+     * stay. -E_BUSY: it is the primary. */
     REPLICA_DOWN,
     REPLICA_ACTIONS
 };
@@ -98,28 +101,27 @@ enum replica_create {
     REPLICA_REBUILD, /* the same, and an existing one gets such metadata too */
 };
 
-/* No member is NULL. */
+/* No member is NULL. REPLICA_DISCONNECT, and the actions from REPLICA_UNMOUNT on, need only `port`.
+ */
 struct replica_call {
     enum replica_action action;
     const char *name;
     const char *directory;
     uint16_t port;
     int64_t device_bytes; /* a multiple of 1 MiB; a device never shrinks */
-    int64_t size_bytes;   /* REPLICA_MOUNT */
     struct str state;
     enum replica_create create;
     bool verify, force, format, undelete;
     struct net_addr address, peer_address; /* REPLICA_CONNECT; both have the port */
     const char *secret;                    /* REPLICA_CONNECT: hex digits */
-    struct str key;    /* REPLICA_MOUNT: fscrypt's master key; empty: the volume is in clear text */
-    const char *claim; /* "NAMESPACE/NAME", which is recorded as for a local volume */
+    struct str key; /* REPLICA_MOUNT: fscrypt's master key; empty: the volume is in clear text */
 };
 
 /* Fields (lib/base/field.h). */
 enum replica_field {
     /* Absent if there is no copy. A copy exists only once it has a state, and is whole. */
     REPLICA_FIELD_STATE = 1,
-    REPLICA_FIELD_MOUNTED, /* u64: with its directory, and its key if it needs one */
+    REPLICA_FIELD_MOUNTED, /* u64: with keelson-ID, and its key if it needs one */
     REPLICA_FIELD_STATUS,  /* as of REPLICA_STATUS, read after all earlier calls have ended */
     /* u64: a hash of DRBD's current and latest historical generation IDs, without their role bits.
      * Two copies have the same if they have completed the same resynchronization. 0 unless the

@@ -44,17 +44,6 @@ struct disk {
     char names[NAMED_VOLUMES_MAX * LOCAL_VOLUME_CLAIM_BYTES];
 };
 
-/* A pod that ran as the key's owner could remove it, so that user is as secret as the key. */
-static int add_key(int dir_fd, const uint8_t key[VOLUME_KEY_BYTES], struct fscrypt_key_id *ret_id,
-                   struct err *err)
-{
-    uint8_t digest[SHA256_BYTES];
-    sha256_of(str_make(key, VOLUME_KEY_BYTES), digest);
-    const uid_t owner = (uid_t)INT32_MAX + 1 + (uid_t)(le_get(digest, 4) % INT32_MAX);
-    const int rc = fscrypt_add_key(dir_fd, key, owner, ret_id);
-    return rc < 0 ? err_set(err, -rc, "the kernel refuses the key: %s", strerror(errno)) : 0;
-}
-
 int volume_keys_unlock(int dir_fd, struct str passphrase, struct err *err)
 {
     uint8_t key[VOLUME_KEY_BYTES];
@@ -62,7 +51,7 @@ int volume_keys_unlock(int dir_fd, struct str passphrase, struct err *err)
     int rc = volume_key_open(dir_fd, &(struct volume_key_secrets){.passphrases = {passphrase}}, key,
                              err);
     if (rc == 0)
-        rc = add_key(dir_fd, key, &id, err);
+        rc = volume_encryption_add_key(dir_fd, key, &id, err);
     mem_wipe(key, sizeof key);
     return rc;
 }
@@ -233,7 +222,7 @@ static int unlock(struct keys *k, struct disk *d, uint8_t key[VOLUME_KEY_BYTES],
     int rc = get_key(k, d, key, err);
     if (rc != 0)
         return rc < 0 ? rc : 0;
-    if ((rc = add_key(d->fd, key, &d->id, err)) == -E_UNSUPPORTED)
+    if ((rc = volume_encryption_add_key(d->fd, key, &d->id, err)) == -E_UNSUPPORTED)
         return err_set(err, E_UNSUPPORTED, "its file system cannot encrypt: %s",
                        call->appliance ? "reboot the node, which turns that on"
                                        : "use ext4, and run tune2fs -O encrypt on its device");

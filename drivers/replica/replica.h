@@ -1,0 +1,32 @@
+/*
+ * The actions of lib/port/replica.h. They block, start drbdsetup and drbdmeta, and leave it to the
+ * caller to run those of one device in order.
+ */
+#ifndef DRIVERS_REPLICA_REPLICA_H
+#define DRIVERS_REPLICA_REPLICA_H
+
+#include "drivers/volume/local.h"
+#include "lib/base/buf.h"
+#include "lib/port/replica.h"
+
+enum { REPLICA_OUTPUT_MAX_BYTES = 1024 * 1024 };
+
+struct replica_job {
+    const struct replica_call *call;
+    const char *resource; /* DRBD's names of the device */
+    uint32_t minor;
+    const char *data_dir;
+    struct local_volumes own;
+    /* Never killed, nor are PID 1 and the supervisor's unprivileged roles. */
+    pid_t runtime, supervisor;
+    uint64_t *progress; /* counts the steps */
+    struct err *err;    /* not NULL */
+};
+
+/* -E_BAD_REQUEST unless the members that the action uses are valid. */
+int replica_call_check(const struct replica_call *call, struct err *err) MUST_CHECK;
+/* For a call that has been checked. Appends what streams->out is to hold. REPLICA_STATUS needs only
+ * `call` and `err`, and does not block. */
+int replica_job_perform(const struct replica_job *job, struct buf *out) MUST_CHECK;
+
+#endif

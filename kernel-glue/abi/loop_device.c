@@ -1,0 +1,58 @@
+/* See loop_device.h. */
+#include "kernel-glue/abi/loop_device.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/loop.h>
+#include <sys/ioctl.h>
+
+#include "kernel-glue/abi/path.h"
+#include "lib/base/str_buffer.h"
+#include "lib/port/file.h"
+
+const char *loop_device_path(unsigned number, char ret_path[LOOP_DEVICE_PATH_BYTES])
+{
+    STR_MUST_FORMAT(ret_path, LOOP_DEVICE_PATH_BYTES, "/dev/loop%u", number);
+    return ret_path;
+}
+
+static int failure(void)
+{
+    return errno == EBUSY ? -E_BUSY : -err_from_errno(errno);
+}
+
+static int request(const char *path, int code, unsigned long argument, int harmless_errno)
+{
+    CLEANUP_FD const int fd = open(path, O_RDWR | O_CLOEXEC);
+    return fd >= 0 && (ioctl(fd, code, argument) >= 0 || errno == harmless_errno) ? 0 : failure();
+}
+
+int loop_device_open(unsigned number, int file_fd, int *ret_fd)
+{
+    const struct loop_config config = {.fd = (unsigned)file_fd,
+                                       .block_size = LOOP_DEVICE_BLOCK_BYTES,
+                                       .info.lo_flags = LO_FLAGS_DIRECT_IO | LO_FLAGS_AUTOCLEAR};
+    char path[64];
+    int rc = request("/dev/loop-control", LOOP_CTL_ADD, number, EEXIST);
+    if (rc < 0)
+        return rc;
+    const int fd = open(loop_device_path(number, path), O_RDWR | O_DIRECT | O_CLOEXEC);
+    STR_MUST_FORMAT(path, sizeof path, "/sys/block/loop%u/queue/discard_max_bytes", number);
+    if (fd < 0 || ioctl(fd, LOOP_CONFIGURE, &config) < 0 || file_put(path, "0", NULL) < 0) {
+        path_close(&fd);
+        return failure();
+    }
+    *ret_fd = fd;
+    return 0;
+}
+
+int loop_device_grow(unsigned number)
+{
+    char path[LOOP_DEVICE_PATH_BYTES];
+    return request(loop_device_path(number, path), LOOP_SET_CAPACITY, 0, 0);
+}
+
+int loop_device_remove(unsigned number)
+{
+    return request("/dev/loop-control", LOOP_CTL_REMOVE, number, ENODEV);
+}
