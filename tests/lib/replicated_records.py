@@ -20,7 +20,7 @@ def status(primary: str, peer: str, phase: str = "Healthy", message: str = "") -
             "copies": [{"node": node, **copy} for node, copy in zip((primary, peer), copies[phase])]}
 
 
-def record(name: str, primary: str, peer: str, phase: str = "Healthy", message: str = "", *, claim: str = "default/data", port: int = 62000,
+def record(name: str, primary: str, peer: str, phase: str = "Healthy", message: str = "", *, claim: str = "default/data", port: int = 29000,
            disk_id: str = "") -> dict[str, Any]:
     namespace, claim_name = claim.split("/")
     return {"apiVersion": VERSION, "kind": "ReplicatedVolume", "metadata": {"name": name},

@@ -34,7 +34,7 @@
 #define REPLICA_MOUNTS "replicated"
 
 enum {
-    REPLICA_FIRST_PORT = 62000, /* above the ephemeral ports */
+    REPLICA_FIRST_PORT = 29000, /* below the NodePorts and the ephemeral ones */
     REPLICA_PORTS = 1000,
     REPLICA_STATE_MAX_BYTES = 1024,
     REPLICA_KEY_BYTES = 64,

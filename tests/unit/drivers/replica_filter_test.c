@@ -16,7 +16,7 @@
 #define PEER  "127.0.0.2"
 #define OTHER "127.0.0.3"
 
-enum { PORT = 62000 };
+enum { PORT = 29000 };
 
 static struct sockaddr_in socket_address(const char *ip, uint16_t port)
 {

@@ -99,7 +99,7 @@ static void validate(struct write *w)
     if (json_path_str(spec, "deletion").n)
         field_check_enum(&w->errors, FIELD(f, "deletion"), json_get(spec, "deletion"), deletions);
     if (port < REPLICA_FIRST_PORT || port >= REPLICA_FIRST_PORT + REPLICA_PORTS)
-        field_invalid_int(&w->errors, FIELD(f, "port"), port, "must be between 62000 and 62999");
+        field_invalid_int(&w->errors, FIELD(f, "port"), port, "must be between 29000 and 29999");
     if (size <= 0)
         field_invalid_int(&w->errors, FIELD(f, "sizeBytes"), size, "must be greater than zero");
     if (device < size || device % MIB || device > INT64_MAX / 2)

@@ -30,6 +30,8 @@ bool replicas_make_room(struct node *n, const char *volume);
 
 /* The directory of volumes that has the copy; that of the system disk if it is unknown. */
 const char *replicas_directory(const struct node *n, const char *volume);
+/* The name of the volume whose copy has that clean path, or lies around it; or NULL. */
+const char *replicas_owner_of(const struct node *n, struct arena *a, const char *path);
 /* The Node's data disks (kube/volume/data_disks.h), and the file system of each usable volume. */
 const struct json *replicas_and_data_disks(const struct node *n, struct arena *a,
                                            const struct json *node);

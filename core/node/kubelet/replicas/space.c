@@ -52,6 +52,17 @@ const char *replicas_directory(const struct node *n, const char *volume)
     return r && r->directory ? r->directory : n->o.volumes_dir;
 }
 
+const char *replicas_owner_of(const struct node *n, struct arena *a, const char *path)
+{
+    struct replica *r;
+    LIST_EACH (r, &n->replicas->all, link) {
+        const struct str own = str_of(replica_path(r, a));
+        if (r->text && str_starts(str_of(path), own) && (!path[own.n] || path[own.n] == '/'))
+            return r->name;
+    }
+    return NULL;
+}
+
 static const char *mounted_path(const struct replica *r, struct arena *a)
 {
     return replicated_path(a, str_of(r->name), str_of(r->all->node->o.volumes_dir));

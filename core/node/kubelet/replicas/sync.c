@@ -63,7 +63,8 @@ static enum replica_presence presence_of(const struct replica *r)
 static struct replica_local local_of(struct replica *r, struct arena *a, const struct json *object)
 {
     const struct node *n = r->all->node;
-    const struct str peer = replicated_peer(object, str_of(n->o.node_name));
+    const bool same_peer =
+        replicated_is_peer(object, str_of(n->o.node_name), str_of(r->stored.peer));
     const bool has_pods = replica_has_pods(r, object);
     track(r, node_is_shutting_down(n) && !has_pods, &r->leaving_ms);
     return (struct replica_local){
@@ -71,10 +72,11 @@ static struct replica_local local_of(struct replica *r, struct arena *a, const s
         .stored = {.epoch = r->stored.epoch,
                    .id = r->stored.id,
                    .sole = r->stored.sole,
-                   .other_peer = r->stored.id && !str_is(peer, r->stored.peer)},
+                   .other_peer = r->stored.id && !same_peer},
         .device = r->device,
         .generation = r->generation,
         .mounted = r->mounted,
+        .needs_mount = r->mounted_bytes != r->stored.device_bytes,
         .kept = r->directory && r->presence == REPLICA_ABSENT &&
                 deleted_volumes_may_keep(n->deleted_volumes, replica_path(r, a)),
         .has_pods = has_pods,
@@ -159,8 +161,6 @@ static void decide(struct replica *r, struct arena *a, const struct json *object
         l.device.link = DRBD_STANDALONE;
     struct replica_decision d = replica_decide(&record, &l, new_epoch_id());
     const bool in_sync = drbd_is_in_sync(&r->device);
-    if (!d.step && d.usable && r->mounted_bytes != r->stored.device_bytes)
-        d.step = REPLICA_STEP_MOUNT;
     if (in_sync && !record.peer_current && !r->generation)
         r->inspect_ms = r->inspected_ms + COMPARE_MS;
     r->settled = in_sync && record.peer_current && !moves && !d.step && !replica_needed_bytes(r);

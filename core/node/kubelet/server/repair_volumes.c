@@ -20,6 +20,7 @@
 #include "node/kubelet/volumes/volume_jobs.h"
 #include "node/kubelet/volumes/volume_keys.h"
 #include "node/kubelet/volumes/volume_users.h"
+#include "node/kubelet/volumes/volumes.h"
 
 /* A pod that has not terminated and has the volume with the request's path, or NULL. */
 static const struct pod *user_of(const struct repair *r)
@@ -156,7 +157,15 @@ void repair_remove_files(struct repair *r)
 {
     const struct node *n = r->server->node;
     const char *path = json_path_cstr(r->arguments, "path");
-    if (is_deleted_volume(n, path) && json_path_str(r->arguments, "mode").n)
+    const char *volume = replicas_owner_of(n, &r->arena, volumes_clean_path(&r->arena, path));
+    struct err err = {0};
+    if (volume)
+        repair_end(r,
+                   err_set(&err, E_CONFLICT,
+                           "that is a copy of the replicated volume %s: delete its claim instead",
+                           volume),
+                   err.text);
+    else if (is_deleted_volume(n, path) && json_path_str(r->arguments, "mode").n)
         deleted_volumes_purge(n->deleted_volumes, path, purged, r);
     else
         repair_stream(r);
