@@ -71,6 +71,7 @@ def health_has_a_meaningful_exit_status(api: MockAPI) -> None:
         ({"upgrades": failure(403, "forbidden")}, 0, "Note: Upgrades were not checked"),
         ({"nodeconfigurations": failure(403, "forbidden")}, 0, "Note: NodeConfigurations were not checked"),
         ({"backups": failure(403, "forbidden")}, 0, "Note: Backups were not checked"),
+        ({"replicatedvolumes": failure(403, "forbidden")}, 0, "Note: ReplicatedVolumes were not checked"),
         ({"backups": items({"metadata": {"name": "n"}, "spec": {"schedule": "@daily"}, "status": {"phase": "Failed"}})}, 1, "the Backup n has failed"),
         ({"members": failure(403, "members is forbidden")}, 3, "members is forbidden"),
         ({"nodes": b"<html>a captive portal"}, 3, "is not JSON"),
