@@ -1,10 +1,13 @@
 """ReplicatedVolumes as their controller and their nodes would write them, for tests in which neither runs."""
 
 import json
+import re
+from pathlib import Path
 from typing import Any
 
 VERSION = "machine.keelson.dev/v1alpha1"
 RECORDS = f"/apis/{VERSION}/replicatedvolumes"
+FIRST_PORT = int(re.findall(r"REPLICA_FIRST_PORT = (\d+)", (Path(__file__).resolve().parents[2] / "core/lib/port/replica.h").read_text())[0])
 NO_CONTROLLER = "disable: [local-storage]\n"
 
 
@@ -20,12 +23,13 @@ def status(primary: str, peer: str, phase: str = "Healthy", message: str = "") -
             "copies": [{"node": node, **copy} for node, copy in zip((primary, peer), copies[phase])]}
 
 
-def record(name: str, primary: str, peer: str, phase: str = "Healthy", message: str = "", *, claim: str = "default/data", port: int = 29000,
-           disk_id: str = "") -> dict[str, Any]:
+def record(name: str, primary: str, peer: str, phase: str = "Healthy", message: str = "", *, claim: str = "default/data", disk_id: str = "") -> dict[str, Any]:
+    """name: pvc-NUMBER."""
     namespace, claim_name = claim.split("/")
     return {"apiVersion": VERSION, "kind": "ReplicatedVolume", "metadata": {"name": name},
-            "spec": {"claim": {"namespace": namespace, "name": claim_name}, "port": port, "sizeBytes": 1 << 29, "deviceBytes": 1 << 30,
-                     "primary": primary, "copies": [{"node": primary, "diskID": disk_id}, {"node": peer}]},
+            "spec": {"claim": {"namespace": namespace, "name": claim_name}, "port": FIRST_PORT + int(name.removeprefix("pvc-")),
+                     "sizeBytes": 1 << 29, "deviceBytes": 1 << 30, "primary": primary,
+                     "copies": [{"node": primary, "diskID": disk_id}, {"node": peer}]},
             "status": status(primary, peer, phase, message)}
 
 

@@ -28,6 +28,10 @@ static int check_needed(const struct promotion *p, const struct json *record, st
     if (!cstr_eq(phase, REPLICATED_WAITING))
         return err_set(err, E_CONFLICT, "%s is %s, and only a Waiting volume needs a promotion",
                        p->word, phase[0] ? phase : "not examined yet");
+    if (json_path_bool(report, "candidate", false))
+        return err_set(err, E_CONFLICT,
+                       "the copy on node %s is current, and needs no promotion. %s", p->node,
+                       json_path_cstr(record, "status.message"));
     if (!state[0])
         return err_set(err, E_CONFLICT,
                        "node %s has not reported its copy of %s: start it, and try again", p->node,

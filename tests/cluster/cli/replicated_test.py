@@ -43,6 +43,7 @@ def promoted(node: str, **report: Any) -> Any:
 def a_promotion_is_refused_unless_it_helps(api: MockAPI) -> None:
     for found, node, why in ((record("pvc-1", "a", "b"), "b", "is Healthy"), (record("pvc-1", "a", "b", "Degraded"), "b", "is Degraded"),
                              (waiting(), "c", "its copies are on a and b"), (waiting(), "a", "has not reported"),
+                             (waiting(candidate=True), "b", "needs no promotion"),
                              (waiting(state="Missing"), "b", "it is Missing"), (waiting(state="Unavailable", message="no disk"), "b", "no disk")):
         api.script(routes(found))
         assert why in api.run(*PROMOTE, node, "--yes", status=1) and not api.changes(), why

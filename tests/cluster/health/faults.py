@@ -141,7 +141,7 @@ def replicated_volume(h: Observed) -> None:
         h.wait_finding(f"Problem: the replicated volume of the claim default/data is {phase}: start other$")
         expect(f'keelson_health_problems{{kind="ReplicatedVolume",reason="Volume {phase.lower()}"}} 1' in h.api().text("/metrics/health"), phase)
     for number in 1, 2:
-        replicated_records.write(h.api(), replicated_records.record(f"pvc-{number}", "node1", "other", port=61999 + number))
+        replicated_records.write(h.api(), replicated_records.record(f"pvc-{number}", "node1", "other"))
     h.wait_finding("Note: node1 has a copy of a replicated volume.*failover is manual")
     expect(h.health()[1].count("failover is manual") == 1, h.health())
 

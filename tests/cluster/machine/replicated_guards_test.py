@@ -47,7 +47,7 @@ def reboots_warn(h: Cluster) -> None:
     accepted(h.power("a", "shutdown?dryRun=All"), LAST)
     expect("replicated" not in h.power("b", "reboot?dryRun=All"), "an outdated copy has caused a warning")
     expect(f"Warning: {LAST}" in command(h, "reboot", "a").stderr, "the command has not warned")
-    records.write(h.api(), records.record("pvc-2", "c", "node1", port=62001))
+    records.write(h.api(), records.record("pvc-2", "c", "node1"))
     accepted(h.power("node1", "reboot?dryRun=All"), "without quorum, writes to the replicated volume pvc-2 (default/data) can pause")
     h.api().delete("replicatedvolume", "pvc-2")
 
@@ -112,7 +112,7 @@ def wipe_needs_the_name(h: Cluster) -> None:
             "bulk": {"disk": {"serial": "S"}, "wipe": code}}}}})
         wipe["metadata"]["annotations"] = {"machine.keelson.dev/erase-volumes": names}
         return str(h.api().request("POST", f"/apis/{VERSION}/nodeconfigurations?dryRun=All", json.dumps(wipe))[2].decode())
-    records.write(h.api(), records.record("pvc-2", "b", "a", "Degraded", port=62001, disk_id=DISK_ID))
+    records.write(h.api(), records.record("pvc-2", "b", "a", "Degraded", disk_id=DISK_ID))
     h.report("c", dataDisks=[{"name": "bulk", "phase": "Refused", "id": DISK_ID, "wipeCode": CODE}])  # it has been moved there
     rejected(apply(CODE, "pvc-1"), "data_disks.bulk.wipe: Forbidden: it has the last current copy of the replicated volume pvc-2")
     for code, names in (CODE, "pvc-1, pvc-2"), ("0000-0000-0000-0000", ""):

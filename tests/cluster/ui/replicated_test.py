@@ -37,7 +37,7 @@ def start(h: Node) -> None:
     for number, name in enumerate(("data", "uploads"), 1):
         h.api().create(thing("PersistentVolumeClaim", name, spec={
             "accessModes": ["ReadWriteOnce"], "volumeName": f"pvc-{number}", "resources": {"requests": {"storage": "512Mi"}}}))
-    records.write(h.api(), records.record("pvc-2", "b", "a", claim="default/uploads", port=62001))
+    records.write(h.api(), records.record("pvc-2", "b", "a", claim="default/uploads"))
     said = subprocess.check_output([h.binary, "ui", "--kubeconfig", h.kubeconfig("node1")], text=True)
     h.page = Page()
     h.page.emulate(1280, 800)

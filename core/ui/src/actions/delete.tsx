@@ -12,7 +12,7 @@ const CONSEQUENCES = new Map([
   ["CustomResourceDefinition", "All objects of this kind are deleted."],
   ["PersistentVolumeClaim", "The volume's data is erased, unless its reclaim policy is Retain."],
   ["PersistentVolume", "The volume's data is erased, unless its reclaim policy is Retain."],
-  ["ReplicatedVolume", "Its pods are stopped, and its copies are no longer kept current."],
+  ["ReplicatedVolume", "Its copies stay on their disks, and no volume can use them."],
   ["Node", "The node's pods are deleted. A machine that is still running registers again."],
   ["Member", "The node leaves the control plane, and must be wiped before it can join again."],
 ]);

@@ -10,14 +10,16 @@ const UNUSABLE = ["", "Missing", "Unavailable"];
 
 function PromoteForm({ volume }: { volume: ReplicatedVolume }): VNode {
   const copies = copiesOf(volume);
-  const usable = copies.filter(({ state = "" }) => !UNUSABLE.includes(state)).map(({ node }) => node);
+  const usable = copies
+    .filter(({ state = "", candidate }) => !candidate && !UNUSABLE.includes(state))
+    .map(({ node }) => node);
   const [chosen, setChosen] = useState("");
   const [typed, setTyped] = useState("");
   const node = usable.includes(chosen) ? chosen : usable[0];
   const other = copies.find((copy) => copy.node !== node)?.node;
   return (
     <Confirm verb="Promote" destructive disabled={typed !== node} run={() => promote(volume, typed)}>
-      <p>The volume waits: {volume.status?.message}</p>
+      <p>{volume.status?.message}</p>
       {usable.length > 1 && <Select label="Node" value={node ?? ""} options={usable} onChange={setChosen} />}
       {node ? (
         <>
@@ -28,7 +30,7 @@ function PromoteForm({ volume }: { volume: ReplicatedVolume }): VNode {
           <TextField label={`Type ${node} to confirm`} value={typed} onChange={setTyped} />
         </>
       ) : (
-        <Notice severity="error">No node reports a usable copy.</Notice>
+        <Notice severity="error">No node reports a copy whose promotion would help.</Notice>
       )}
     </Confirm>
   );

@@ -6,6 +6,8 @@ import type { KubeObject } from "./types";
 export interface CopyStatus {
   node: string;
   state?: string;
+  /** It is current, and needs no promotion. */
+  candidate?: boolean;
   outOfSyncBytes?: number;
   message?: string;
 }
