@@ -128,7 +128,7 @@ HOST_LINK = -no-pie -B/usr/lib/llvm-19/bin -fuse-ld=lld -Wl,--gc-sections,--thre
 LINK_asan = $(CC_asan) $(CFLAGS_asan) $(LDFLAGS_asan) $(call HOST_LINK,$(1))
 LINK_fuzz = $(CLANG) -fsanitize=fuzzer,address,undefined $(call HOST_LINK,$(1))
 
-.PHONY: all image release install deb run test test-system test-long check check-asan check-oom check-sim check-cluster check-controllers check-scenarios check-restores check-aging check-churn check-instructions check-boot check-exhaustive check-mutants check-qemu soak soak-power unit asan fuzz bench compare lint \
+.PHONY: all image release install deb run test test-system test-long check check-asan check-oom check-sim check-cluster check-controllers check-scenarios check-restores check-aging check-churn check-instructions check-boot check-exhaustive check-replicas check-mutants check-qemu soak soak-power unit asan fuzz bench compare lint \
     sanitizer-packages boot-downloads boot-files system-tools host-programs background-programs hardened-programs coverage goals format size help clean deps kernel FORCE
 all: $(BUILD)/keelson
 
@@ -398,7 +398,7 @@ TEST_PROGS := $(call prog,$(WHOLE)) $(UNIT_PROGS) $(call prog,$(FUZZ))
 SANITIZED_SIMULATORS := $(call prog,tests/sim/store/store_sim.c tests/sim/exhaustive.c)
 # The longest first.
 CHECK_PROGS := $(SANITIZED_SIMULATORS) $(TEST_PROGS)
-SIMULATORS := $(patsubst %,$(BUILD)/sim/%,store_sim cluster_sim controllers_sim scenarios_sim restores_sim repository_sim boot_sim aging_sim churn/churn_sim world_test exhaustive)
+SIMULATORS := $(patsubst %,$(BUILD)/sim/%,store_sim cluster_sim controllers_sim scenarios_sim restores_sim repository_sim boot_sim aging_sim churn/churn_sim world_test exhaustive replicas)
 LINTS := $(wildcard tests/lint/*_lint)
 # DIR is a path below tests/unit, whose group may be left out.
 DIR_PROGS := $(filter $(patsubst %,$(BUILD)/asan/tests/unit/%$(DIR:/=)/%,$(sort $(dir $(FOLDERS)))) $(BUILD)/asan/tests/unit/$(DIR:/=)/%,$(UNIT_PROGS))
@@ -530,6 +530,10 @@ $(BUILD)/sim/exhaustive: $(BUILD)/obj/tests/sim/exhaustive.o $(SIM_BELOW)
 	@$(link_simulator)
 check-exhaustive: $(BUILD)/sim/exhaustive
 	@BUILD=$(BUILD) tests/sim/exhaustive_long.sh
+$(BUILD)/sim/replicas: $(call objects_in,replicas drbd) $(BUILD)/core_volume.a $(SIM_BELOW)
+	@$(link_simulator)
+check-replicas: $(BUILD)/sim/replicas
+	@BUILD=$(BUILD) tests/sim/replicas_long.sh
 soak: $(BUILD)/sim/store_sim $(BUILD)/sim/controllers_sim
 	@for s in $^; do $$s seed=$$(date +%s)000 seeds=$(or $(SEEDS),1000) || exit 1; done
 check-mutants: $(SIMULATORS)

@@ -264,7 +264,7 @@ int replica_device_attach(const struct replica_job *job, const struct replica_co
     int rc = replica_host_load_module(job);
     if (rc == 0)
         rc = replica_host_run(job, NULL,
-                              "drbdsetup-84 new-resource %s --on-no-data-accessible=io-error",
+                              "drbdsetup-84 new-resource %s --on-no-data-accessible=suspend-io",
                               job->resource);
     if (rc == 0)
         rc = replica_host_run(job, NULL, "drbdsetup-84 new-minor %s %u 0", job->resource,

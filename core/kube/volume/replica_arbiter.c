@@ -19,7 +19,6 @@ static bool is_attached(const struct view *v)
     return is_configured(v) && v->device->disk != DRBD_DISKLESS;
 }
 
-/* DRBD attaches a disk as Consistent, so this disk has been attached since it was last in sync. */
 static bool is_up_to_date(const struct view *v)
 {
     return v->l->presence == REPLICA_PRESENT && is_configured(v) &&
@@ -61,19 +60,18 @@ static bool must_rebuild(const struct view *v)
 
 /* ---- evidence ---- */
 
-/* Each claim is joined before the next, so a larger gap means that the disk has been rolled back.
- */
+/* A disk that has been rolled back may have an earlier epoch than its node has reported. */
 static bool is_sole_copy(const struct view *v)
 {
     const struct replica_record *r = v->r;
     return v->l->presence == REPLICA_PRESENT && v->l->stored.sole && r->primary == REPLICA_SELF &&
-           !r->peer_current && r->epoch <= v->l->stored.epoch + 1;
+           !r->peer_current && r->self.epoch <= v->l->stored.epoch;
 }
 
 static bool is_first_copy(const struct view *v)
 {
     const struct replica_record *r = v->r;
-    if (!r->is_new || v->l->presence != REPLICA_ABSENT)
+    if (!r->is_new || r->deletion || v->l->presence != REPLICA_ABSENT)
         return false;
     return r->id ? r->primary == REPLICA_SELF && r->epoch == 1 && may_join(v) : r->epoch == 0;
 }
@@ -95,7 +93,7 @@ static bool may_join_as_primary(const struct view *v)
     if (v->r->primary != REPLICA_SELF || !may_join(v))
         return false;
     return is_sole_copy(v) || is_first_copy(v) || is_up_to_date(v) ||
-           (v->r->forced && v->l->presence == REPLICA_PRESENT);
+           (v->r->forced && !v->r->deletion && v->l->presence == REPLICA_PRESENT);
 }
 
 static bool is_candidate(const struct view *v)
@@ -107,8 +105,9 @@ static bool is_candidate(const struct view *v)
         return true;
     if (!has_joined(v) || !is_up_to_date(v))
         return false;
+    /* A connected disk is UpToDate also beside a peer that has none, or has unsent blocks. */
     if (is_meeting(r))
-        return drbd_is_connected(v->device);
+        return v->device->link == DRBD_SYNC_SOURCE || r->peer.state == REPLICA_IN_SYNC;
     return r->primary == REPLICA_SELF || r->peer_current;
 }
 
@@ -172,6 +171,12 @@ static bool is_handing_over(const struct view *v)
            drbd_is_connected(v->device);
 }
 
+/* DRBD sends them only after the next promotion, which starts a new generation. */
+static bool has_unsent_blocks(const struct drbd_status *device)
+{
+    return device->link == DRBD_CONNECTED && device->out_of_sync_bytes;
+}
+
 static bool primary_needs_epoch(const struct view *v)
 {
     const struct replica_record *r = v->r;
@@ -184,7 +189,8 @@ static bool primary_needs_epoch(const struct view *v)
         return r->deletion == REPLICA_DELETE_KEEP && !is_sole_copy(v);
     if (l->leaving || is_handing_over(v))
         return false;
-    if (!v->device->primary || r->resized || r->other_pair || peer_needs_epoch(r))
+    if (!v->device->primary || r->resized || r->other_pair || peer_needs_epoch(r) ||
+        has_unsent_blocks(v->device))
         return true;
     const bool peer_is_lost = r->peer.leaving || r->peer.state == REPLICA_UNAVAILABLE ||
                               v->device->peer_disk == DRBD_DISKLESS || l->alone_long;
@@ -194,10 +200,11 @@ static bool primary_needs_epoch(const struct view *v)
 static bool secondary_takes_over(const struct view *v)
 {
     const struct replica_report *peer = &v->r->peer;
-    const bool wanted = v->r->wanted == REPLICA_SELF;
-    if (peer->state != REPLICA_UNREPORTED && !peer->promoted)
-        return wanted || peer->leaving || !peer->candidate;
-    return wanted && v->l->alone_long;
+    const bool wanted = v->r->wanted == REPLICA_SELF && !v->r->deletion;
+    if (peer->state != REPLICA_UNREPORTED && !peer->promoted &&
+        (wanted || peer->leaving || !peer->candidate))
+        return true;
+    return (wanted || v->r->deletion) && v->l->alone_long;
 }
 
 /* For a candidate. */
@@ -206,13 +213,12 @@ static bool should_claim(const struct view *v)
     const struct replica_record *r = v->r;
     if (r->primary == REPLICA_SELF)
         return primary_needs_epoch(v);
-    if (v->l->leaving || r->deletion)
+    if (v->l->leaving || r->deletion == REPLICA_DELETE_ERASE)
         return false;
-    if (!r->id)
-        return v->device->primary || r->wanted == REPLICA_SELF;
-    if (is_meeting(r))
-        return r->wanted == REPLICA_SELF || v->device->link == DRBD_SYNC_SOURCE;
-    return secondary_takes_over(v);
+    if (r->primary == REPLICA_PEER)
+        return secondary_takes_over(v);
+    const bool has_newest = r->id ? !drbd_is_in_sync(v->device) : v->device->primary;
+    return !r->deletion && (has_newest || r->wanted == REPLICA_SELF);
 }
 
 static bool has_copy(enum replica_state state)
@@ -225,6 +231,8 @@ static bool should_meet(const struct view *v, const struct replica_report *self)
 {
     const struct replica_record *r = v->r;
     if (self->candidate || r->peer.candidate || self->leaving || r->peer.leaving || r->deletion)
+        return false;
+    if (r->peer.promoted && !self->promoted) /* this node's report may give it evidence */
         return false;
     if (!has_copy(self->state) || !has_copy(r->peer.state) || v->l->stored.other_peer)
         return false;
@@ -256,6 +264,13 @@ static void begin_epoch(const struct view *v, enum replica_side primary, uint64_
     clear_report(&next->peer);
 }
 
+/* Its files cannot be read just now, which is no reason to move its pods. */
+static bool serves_unreadable(const struct view *v)
+{
+    return v->l->presence == REPLICA_UNREADABLE && v->r->self.promoted && v->device->primary &&
+           v->device->disk == DRBD_UP_TO_DATE && !v->device->suspended;
+}
+
 static enum replica_change decide_change(const struct view *v, uint64_t new_id,
                                          struct replica_record *next)
 {
@@ -265,9 +280,11 @@ static enum replica_change decide_change(const struct view *v, uint64_t new_id,
         next->epoch = v->l->stored.epoch;
         return REPLICA_CHANGE_RESET;
     }
+    if (serves_unreadable(v))
+        return REPLICA_CHANGE_NONE;
     next->self = report_of(v);
-    const bool forced =
-        r->promote && v->l->presence == REPLICA_PRESENT && v->device->disk != DRBD_INCONSISTENT;
+    const bool forced = r->promote && !r->deletion && v->l->presence == REPLICA_PRESENT &&
+                        v->device->disk != DRBD_INCONSISTENT;
     if (forced || (next->self.candidate && should_claim(v))) {
         begin_epoch(v, REPLICA_SELF, new_id, next);
         next->forced = forced;
@@ -303,9 +320,11 @@ static bool is_deposed(const struct view *v)
     return v->r->id && v->r->primary != REPLICA_SELF && !is_record_older(v);
 }
 
+/* When a disk fails as a resynchronization begins, DRBD takes the peer's as UpToDate. */
 static bool has_no_data(const struct view *v)
 {
-    return v->device->disk != DRBD_UP_TO_DATE && v->device->peer_disk != DRBD_UP_TO_DATE;
+    return v->device->disk != DRBD_UP_TO_DATE &&
+           (v->device->peer_disk != DRBD_UP_TO_DATE || !v->r->peer_current);
 }
 
 /* Pods end by themselves for these reasons. */
@@ -328,12 +347,19 @@ static bool should_connect(const struct view *v)
            !v->l->leaving && !r->peer.leaving;
 }
 
+/* A new volume gets data only once the record shows that its first copy was created. */
+static bool should_mount(const struct view *v)
+{
+    return (!v->l->mounted || v->l->needs_mount) && !v->device->suspended && has_joined(v) &&
+           (!v->r->is_new || v->r->self.id == v->r->id);
+}
+
 static void promote(const struct view *v, struct replica_decision *d)
 {
     d->step = REPLICA_STEP_PROMOTE;
-    d->force = v->r->forced;
+    d->force = v->r->forced || is_sole_copy(v);
     d->create = is_first_copy(v) ? REPLICA_INITIAL : REPLICA_EXISTING;
-    d->verify = !d->force && !is_first_copy(v) && !is_sole_copy(v);
+    d->verify = !d->force && !is_first_copy(v);
 }
 
 static void decide_as_primary(const struct view *v, struct replica_decision *d)
@@ -345,13 +371,13 @@ static void decide_as_primary(const struct view *v, struct replica_decision *d)
     } else if (may_join_as_primary(v) && is_attached(v)) {
         promote(v, d);
     } else if (should_release(v)) {
-        d->step =
-            release(l, l->overdue || !is_attached(v) || v->r->deletion == REPLICA_DELETE_ERASE);
+        const bool will_claim = v->r->primary == REPLICA_SELF && is_candidate(v);
+        d->step = release(l, l->overdue || !is_attached(v) || (v->r->deletion && !will_claim));
     } else if (l->suspended_long && l->has_pods) {
         d->step = REPLICA_STEP_STOP_PODS;
     } else if (should_connect(v)) {
         d->step = REPLICA_STEP_CONNECT;
-    } else if ((!l->mounted || l->needs_mount) && !v->device->suspended && has_joined(v)) {
+    } else if (should_mount(v)) {
         d->step = REPLICA_STEP_MOUNT;
     }
     d->usable = !is_useless && !should_release(v) && l->mounted && !v->device->suspended &&
@@ -378,16 +404,20 @@ static enum replica_create how_to_create(const struct view *v)
     return v->r->epoch == 1 ? REPLICA_INITIAL : REPLICA_EMPTY;
 }
 
-/* Only the copy that a later epoch could promote is kept. */
+/* A candidate first becomes the sole copy, so that it can be undeleted alone. The other copy is
+ * erased only once that one is kept. */
 static enum replica_step decide_deletion(const struct view *v)
 {
     const struct replica_record *r = v->r;
     const bool keeps = r->deletion == REPLICA_DELETE_KEEP;
-    const bool is_spare = r->primary == REPLICA_PEER && !r->peer_current;
-    const bool peer_is_done = r->peer.state == REPLICA_KEPT || r->peer.state == REPLICA_ERASED;
-    if (keeps && r->primary == REPLICA_PEER && !peer_is_done)
+    const bool is_secondary = r->primary == REPLICA_PEER;
+    const bool peer_is_kept = r->peer.state == REPLICA_KEPT;
+    const bool is_spare =
+        is_secondary && peer_is_kept && r->peer.id == r->id && v->l->stored.id != r->id;
+    if (keeps && is_secondary && !peer_is_kept && r->peer.state != REPLICA_ERASED)
         return REPLICA_STEP_NONE;
-    if (keeps && r->primary == REPLICA_SELF && is_candidate(v) && !is_sole_copy(v))
+    if (keeps && r->primary != REPLICA_NEITHER && is_candidate(v) &&
+        (!is_sole_copy(v) || r->self.id != r->id))
         return REPLICA_STEP_NONE;
     if (is_configured(v))
         return REPLICA_STEP_DOWN;

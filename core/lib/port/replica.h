@@ -16,7 +16,8 @@
  *
  * A device has protocol C, fencing resource-and-stonith and no helper program. So a primary that
  * loses a peer which was in sync suspends all I/O, until it reconnects or gets REPLICA_PROMOTE.
- * A disk is detached on its first error.
+ * A disk is detached on its first error. A primary that then has no UpToDate peer suspends its I/O
+ * too; otherwise it would report success for writes in flight that only the failed disk has.
  *
  * Calls for one port run one after another, also across a restart of the caller. REPLICA_MOUNT and
  * REPLICA_UNMOUNT hang while I/O is suspended, so they wait only for each other. No other action

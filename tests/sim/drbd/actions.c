@@ -61,14 +61,11 @@ static int store_state(struct drbd_model_copy *copy, const struct drbd_model_cal
 
 static void grow(struct drbd_model_node *node, uint32_t size_mib)
 {
-    if (size_mib <= node->copy.size_mib)
-        return;
-    node->copy.size_mib = size_mib;
-    node->copy.out_of_sync |= DRBD_MODEL_GROWN;
-    node->device.grew = true;
+    if (size_mib > node->copy.size_mib)
+        node->copy.size_mib = size_mib;
 }
 
-/* A disk whose peer was outdated is UpToDate even with fencing. */
+/* The driver clears the flag of an outdated peer, with which DRBD would attach it as UpToDate. */
 static void attach(struct drbd_model_node *node, bool fencing)
 {
     struct drbd_model_copy *c = &node->copy;
@@ -82,14 +79,12 @@ static void attach(struct drbd_model_node *node, bool fencing)
     }
     c->activity_log = 0;
     d->fencing = fencing;
-    if (c->peer_outdated)
-        d->peer_disk = DRBD_OUTDATED;
     if (!c->consistent)
         d->disk = DRBD_INCONSISTENT;
     else if (!c->was_up_to_date)
         d->disk = DRBD_OUTDATED;
     else
-        d->disk = c->peer_outdated || !fencing ? DRBD_UP_TO_DATE : DRBD_CONSISTENT;
+        d->disk = fencing ? DRBD_CONSISTENT : DRBD_UP_TO_DATE;
     drbd_state_changed(node, NULL, &old);
 }
 
@@ -108,14 +103,10 @@ static int resume_and_promote(struct drbd_model_node *node, bool force)
 {
     struct drbd_model_device *d = &node->device;
     const bool forced = force && d->disk == DRBD_OUTDATED;
-    if (!has_disk(node))
-        return -E_IO;
-    if (d->disk != DRBD_UP_TO_DATE && !forced)
-        return -E_CORRUPT;
     d->fencing = false;
     resume(node);
-    if (d->primary)
-        return DONE;
+    if (d->disk != DRBD_UP_TO_DATE && !forced)
+        return -E_IO;
     const struct drbd_model_device old = *d;
     d->primary = true;
     d->disk = DRBD_UP_TO_DATE;
@@ -141,6 +132,9 @@ static int promote(struct drbd_model_node *node, struct drbd_model_node *peer,
         drbd_state_flush(node);
         return MORE;
     case 4:
+        if (node->copy.exists && !has_disk(node) &&
+            !(node->copy.consistent && (node->copy.was_up_to_date || call->force)))
+            return -E_CORRUPT;
         return store_state(&node->copy, call);
     case 5:
         if (node->device.link != DRBD_UNCONFIGURED && !has_disk(node))
@@ -169,14 +163,13 @@ static int join(struct drbd_model_node *node, struct drbd_model_node *peer,
 static int connect_peer(struct drbd_model_node *node, struct drbd_model_node *peer,
                         const struct drbd_model_call *call, unsigned part)
 {
-    if (!node->copy.exists)
-        return -E_NOT_FOUND;
+    drbd_state_disconnect(node, peer, DRBD_STANDALONE);
+    if (!has_disk(node))
+        return -E_CONFLICT;
+    grow(node, call->size_mib);
     if (part == 0)
         return store_state(&node->copy, call);
-    if (!has_disk(node))
-        return -E_IO;
     node->device.fencing = true;
-    drbd_state_disconnect(node, peer, DRBD_STANDALONE);
     node->device.link = DRBD_CONNECTING;
     node->device.secret = call->secret;
     return DONE;

@@ -125,7 +125,6 @@ static void complete(struct drbd_model_node *node, struct drbd_model_node *peer,
     else
         d->link = relation > EQUAL ? DRBD_SYNC_SOURCE : DRBD_SYNC_TARGET;
     d->exchanging_bitmaps = true;
-    d->grew = false;
     d->cut = cut;
     d->peer_primary = seen->device.primary;
     d->peer_disk = seen->device.disk;
@@ -155,12 +154,7 @@ enum drbd_model_handshake drbd_model_handshake(struct drbd_model_node *node,
     drbd_state_flush(node);
     drbd_state_flush(peer);
     const struct drbd_model_node a = *node, b = *peer;
-    enum relation own = compare(&a, &b, true), other = compare(&b, &a, false);
-    if (own == EQUAL && both && (a.device.grew || b.device.grew) &&
-        a.device.disk > DRBD_INCONSISTENT && b.device.disk > DRBD_INCONSISTENT) {
-        own = b.device.primary ? TARGET : SOURCE;
-        other = b.device.primary ? SOURCE : TARGET;
-    }
+    const enum relation own = compare(&a, &b, true), other = compare(&b, &a, false);
     const enum drbd_model_handshake result = judge(&a, &b, own), peers = judge(&b, &a, other);
     const bool cut = !both || result != DRBD_HANDSHAKE_CONNECTED || peers != result;
     end_handshake(node, peer, &b, own, result, cut);

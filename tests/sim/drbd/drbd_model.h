@@ -27,8 +27,7 @@ enum {
     DRBD_MODEL_BLOCKS = 2, /* each holds a number, such as the version of a tree of files */
     /* A set of blocks has a bit for each of those, and these. */
     DRBD_MODEL_NEARBY = 1 << DRBD_MODEL_BLOCKS, /* others in the extents of the activity log */
-    DRBD_MODEL_GROWN = DRBD_MODEL_NEARBY << 1,  /* those that an expansion has added */
-    DRBD_MODEL_REST = DRBD_MODEL_GROWN << 1,    /* only a full resynchronization has them */
+    DRBD_MODEL_REST = DRBD_MODEL_NEARBY << 1,   /* only a full resynchronization has them */
     DRBD_MODEL_ALL = 2 * DRBD_MODEL_REST - 1,
 
     DRBD_MODEL_JUST_CREATED = 1, /* generation IDs; 0 is none */
@@ -47,7 +46,8 @@ struct drbd_model_copy {
     uint32_t size_mib;
     uint8_t out_of_sync, activity_log; /* sets of blocks */
     bool exists;
-    bool consistent, was_up_to_date, peer_outdated, was_primary, crashed_primary;
+    bool consistent, was_up_to_date, was_primary, crashed_primary;
+    bool unused; /* leaves no padding */
 };
 
 enum drbd_model_write {
@@ -72,8 +72,7 @@ struct drbd_model_device {
     bool cut;                /* the connection is dead, and this side has not noticed */
     bool fencing, suspended;
     bool rotation_pending; /* it starts a new generation when it resumes without its peer */
-    bool grew;             /* since the last connection */
-    bool unused;           /* leaves no padding, so that a state can be hashed */
+    bool unused[2];        /* leaves no padding, so that a state can be hashed */
 };
 
 struct drbd_model_node {

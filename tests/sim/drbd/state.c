@@ -131,6 +131,11 @@ static bool has_unfenced_peer(const struct drbd_model_device *d)
     return d->primary && !has_connection(d) && d->peer_disk > DRBD_OUTDATED;
 }
 
+static bool has_no_data(const struct drbd_model_device *d)
+{
+    return d->primary && d->disk != DRBD_UP_TO_DATE && d->peer_disk != DRBD_UP_TO_DATE;
+}
+
 static void sanitize(struct drbd_model_device *d, const struct drbd_model_device *old)
 {
     if (!has_connection(d)) {
@@ -156,6 +161,8 @@ static void sanitize(struct drbd_model_device *d, const struct drbd_model_device
     }
     if (d->fencing && d->disk != DRBD_DISKLESS && has_unfenced_peer(d) && !has_unfenced_peer(old))
         d->suspended = true;
+    if (has_no_data(d) && !has_no_data(old))
+        d->suspended = true;
 }
 
 static void write_flags(struct drbd_model_node *node)
@@ -165,7 +172,6 @@ static void write_flags(struct drbd_model_node *node)
     c->was_primary = d->primary || (d->peer_disk == DRBD_DISKLESS && d->peer_primary);
     c->consistent = d->disk > DRBD_INCONSISTENT;
     c->was_up_to_date = d->disk > DRBD_OUTDATED;
-    c->peer_outdated = d->peer_disk == DRBD_INCONSISTENT || d->peer_disk == DRBD_OUTDATED;
     if (d->disk == DRBD_UP_TO_DATE && d->peer_disk == DRBD_UP_TO_DATE)
         c->crashed_primary = false;
 }
@@ -197,7 +203,7 @@ void drbd_state_changed(struct drbd_model_node *node, struct drbd_model_node *pe
 {
     struct drbd_model_device *d = &node->device;
     sanitize(d, old);
-    if (d->suspended && has_connection(d))
+    if (d->suspended && has_connection(d) && !has_connection(old))
         thaw(node, peer);
     if (!has_disk(node))
         return;
@@ -244,9 +250,6 @@ void drbd_state_disconnect(struct drbd_model_node *node, struct drbd_model_node 
     if (link == DRBD_STANDALONE)
         d->secret = 0;
     drbd_state_changed(node, peer, &old);
-    /* Without a disk, the attempt to fence the peer ends the suspension. */
-    if (d->primary && !has_disk(node) && d->peer_disk == DRBD_UNKNOWN)
-        d->suspended = false;
     if (!d->suspended)
         drbd_state_clear_log(node);
 }

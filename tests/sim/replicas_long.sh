@@ -1,0 +1,9 @@
+#!/bin/sh
+# Every state of a replicated volume at several small bounds, and random paths at larger ones.
+program=${BUILD:-build}/sim/replicas
+status=0
+for bounds in "faults=1 delays=1" "walks=300000 faults=3 delays=3"; do
+    # shellcheck disable=SC2086 # one argument for each bound
+    if "$program" $bounds; then echo "ok $bounds"; else echo "not ok $bounds" && status=1; fi
+done
+exit $status
