@@ -90,6 +90,23 @@ static int select_upgrade(struct session *s, void *ctx, struct err *err)
     return wanted->upgrade ? 1 : err_set(err, E_NOMEM, "out of memory");
 }
 
+static const char *text_or(const struct json *object, const char *path, const char *absent)
+{
+    return json_path_str(object, path).n ? json_path_cstr(object, path) : absent;
+}
+
+static void print_window(struct session *s, const struct json *upgrade)
+{
+    const struct json *window = json_path(upgrade, "spec.window");
+    const char *days = "", *next = json_path_cstr(upgrade, "status.nextWindowTime");
+    for (const struct json *d = json_first(json_get(window, "days")); d; d = d->next)
+        days = arena_printf(s->arena, "%s%s%s", days, days[0] ? ", " : "", json_cstr(d)) ?: "";
+    if (window)
+        terminal_line(stdout, "Window: %s from %s to %s %s%s%s", days[0] ? days : "daily",
+                      text_or(window, "start", "00:00"), text_or(window, "end", "00:00"),
+                      text_or(window, "timeZone", "UTC"), next[0] ? "; opens at " : "", next);
+}
+
 static int print_status(struct session *s, const struct json *upgrade, struct err *err)
 {
     const char *message = json_path_cstr(upgrade, "status.message");
@@ -98,6 +115,7 @@ static int print_status(struct session *s, const struct json *upgrade, struct er
     terminal_line(stdout, "%s to %s: %s%s%s", object_name(upgrade),
                   json_path_cstr(upgrade, "spec.version"), phase_of(upgrade),
                   message[0] ? ": " : "", message);
+    print_window(s, upgrade);
     if (backup[0])
         terminal_line(stdout, "Backup: %s", backup);
     terminal_table_init(&table, s->arena, "NODE", "PHASE", "FROM", "MESSAGE", NULL);

@@ -348,13 +348,19 @@ bool upgrade_is_finished(const struct json *upgrade)
     return cstr_eq(phase_of(upgrade), "Succeeded") || cstr_eq(phase_of(upgrade), "Failed");
 }
 
+static int compare_at(const struct json *a, const struct json *b, const char *path)
+{
+    return strcmp(json_path_cstr(a, path), json_path_cstr(b, path));
+}
+
 const struct json *upgrade_current(const struct json *list)
 {
     const struct json *active = NULL, *finished = NULL;
     for (const struct json *u = json_first(json_get(list, "items")); u; u = u->next) {
         const struct json **best = upgrade_is_finished(u) ? &finished : &active;
-        const int order = strcmp(json_path_cstr(u, "metadata.creationTimestamp"),
-                                 json_path_cstr(*best, "metadata.creationTimestamp"));
+        /* An old Upgrade may have taken a new release. */
+        int order = best == &finished ? compare_at(u, *best, "status.completionTime") : 0;
+        order = order ? order : compare_at(u, *best, "metadata.creationTimestamp");
         if (!*best || (best == &finished ? order >= 0 : order < 0))
             *best = u;
     }

@@ -88,6 +88,8 @@
      * why it was skipped. The old code is kube/volume/volume_job_old_form.h and its users, which \
      * also serve workers that run 0.4.0. */ \
     X(VOLUME_JOBS, 5, OLD_RELEASE, "") \
+    /* An Upgrade may take another release and have a window, and has conditions for kstatus. */ \
+    X(DECLARATIVE_UPGRADES, 5, OLD_RELEASE, "") \
     /* The cluster may be shut down: a NodeMachine's spec.power may have a deadline. */ \
     X(CLUSTER_SHUTDOWN, 5, OLD_RELEASE, "") \
     /* Volumes may be replicated. */ \

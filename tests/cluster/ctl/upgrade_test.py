@@ -4,8 +4,11 @@ Drains, trials and failures are in tests/sim/scenarios, and real reboots in test
 
 import json
 import os
+import subprocess
 import sys
+from datetime import datetime, timedelta, timezone
 from typing import Any
+from zoneinfo import ZoneInfo
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 from control import Control, expect, run  # noqa: E402
@@ -64,7 +67,8 @@ def request_of(c: Control, node: str) -> Any:
 
 def report(c: Control, node: str, phase: str, message: str = "") -> None:
     """The node's response, once it has a request that leads to this phase."""
-    uid = call(c, "GET", f"{API}/upgrades/it")["metadata"]["uid"]
+    upgrade = call(c, "GET", f"{API}/upgrades/it")
+    uid = upgrade["status"].get("request", upgrade["metadata"]["uid"])
     booted = phase in ("Trial", "Confirmed")
 
     def requested() -> Any:
@@ -104,8 +108,25 @@ def invalid_upgrades_are_refused(c: Control) -> None:
         expect(words in status["message"], f"{spec}: {status['message']}")
     create(c)
     wait_status(c, "Failed", "no node is selected")
-    for spec in ({"version": OLD}, {"image": "example.com/other"}):
-        expect("immutable" in call(c, "PATCH", f"{API}/upgrades/it", {"spec": spec}, (422,))["message"], spec)
+
+
+def an_upgrade_that_has_ended_takes_a_release_and_a_window(c: Control) -> None:
+    start_over(c)
+    create(c)
+    wait_status(c, "Failed", "no node is selected")
+    add_node(c, "a")
+    opens = datetime.now(ZoneInfo("Asia/Tokyo")).replace(hour=22, minute=0, second=0, microsecond=0) + timedelta(days=3)
+    window = {"days": [f"{opens:%a}"], "start": "22:00", "end": "04:00", "timeZone": "Asia/Tokyo"}
+    call(c, "PATCH", f"{API}/upgrades/it", {"spec": {"version": "0.2.2", "window": window}})
+    stage(c, "a")
+    time = f"{opens.astimezone(timezone.utc):%FT%TZ}"
+    wait_status(c, "Progressing", f"opens at {time}", a="Staged")
+    shown = subprocess.run([c.binary, "upgrade", "status", "--kubeconfig", c.kubeconfig()], capture_output=True, text=True)
+    expect(f"Window: {opens:%a} from 22:00 to 04:00 Asia/Tokyo; opens at {time}" in shown.stdout, shown)
+    expect("has ended" in call(c, "PATCH", f"{API}/upgrades/it", {"spec": {"version": NEW}}, (422,))["message"], "no reason")
+    call(c, "PATCH", f"{API}/upgrades/it", {"spec": {"window": None}})
+    report(c, "a", "Confirmed")
+    wait_status(c, "Succeeded", "0.2.2")
 
 
 def upgrade_backups(c: Control) -> list[str]:
@@ -184,7 +205,7 @@ def a_full_cluster_is_upgraded(c: Control) -> None:
 
 
 STEPS = [invalid_upgrades_are_refused, staging_then_backup_then_control_plane_then_workers, a_refusal_is_made_printable,
-         a_restored_upgrade_stops, a_full_cluster_is_upgraded]
+         an_upgrade_that_has_ended_takes_a_release_and_a_window, a_restored_upgrade_stops, a_full_cluster_is_upgraded]
 
 if __name__ == "__main__":
     run(Control(), [("the control plane starts", Control.start)]

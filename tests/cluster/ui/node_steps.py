@@ -115,6 +115,8 @@ def a_reboot_and_an_upgrade_show_their_progress(shop: Shop, page: Page) -> None:
         text = page.texts("[aria-label='Upgrade to 0.2.0']")[0]
         same([part for part in (status["phase"], status["message"], *(f"{n['name']} {n['phase']}" for n in status["nodes"])) if part not in text], [])
     retry(shown)
+    shop.patch("upgrade/next", spec={"window": {"days": ["Sat", "Sun"], "start": "22:00", "timeZone": "Europe/Berlin"}})
+    page.shows("Window: Sat, Sun from 22:00 to 00:00 Europe/Berlin", at="[aria-label='Upgrade to 0.2.0']")
     shop.k("delete", "upgrade", "next")
     shop.patch("node/edge", "--subresource=status", status={"conditions": [{"type": "Ready", "status": "False", "message": "the runtime is down"}]})
     page.go("")

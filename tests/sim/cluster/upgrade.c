@@ -2,12 +2,13 @@
 #include "tests/sim/cluster/upgrade.h"
 
 #include "lib/codec/json_format.h"
+#include "lib/codec/time.h"
 #include "tests/sim/cluster/nodes.h"
 #include "tests/sim/cluster/slots.h"
 
 #define UPGRADES MACHINE_API "/upgrades"
 
-enum { MAX_ATTEMPTS = 8, TRIAL_S = 90 };
+enum { MAX_ATTEMPTS = 8, TRIAL_S = 90, WINDOW_S = 6 * 3600 };
 
 enum fate { SUCCEEDS, IS_REFUSED, ROLLS_BACK, IS_DELETED, FATES };
 
@@ -15,20 +16,32 @@ struct upgrade {
     const char *path, *version;
     const struct json *object; /* as last read */
     int64_t toggle_ns;         /* when the owner next pauses or resumes it */
+    int64_t opens_s;           /* its window; 0: it has none */
 };
 
 static int releases; /* that have been published */
 
-static struct upgrade create(const char *version)
+const char *upgrade_window(int64_t opens_s, int length_s)
 {
-    const char *name = owner_new_name("upgrade");
+    const int start = (int)((opens_s / 60 + 120) % 1440), end = (start + length_s / 60) % 1440;
+    return sim_text("{start: \"%02d:%02d\", end: \"%02d:%02d\", timeZone: Etc/GMT-2}", start / 60,
+                    start % 60, end / 60, end % 60);
+}
+
+/* kept: the name of one that takes each release, and has a window; or NULL for a new one. */
+static struct upgrade create(const char *kept, const char *version)
+{
+    const char *name = kept ?: owner_new_name("upgrade");
+    const int64_t opens_s = world_realtime_ns(WORKSTATION) / SECOND / 60 * 60 + 120;
     const struct upgrade u = {.path = sim_text(UPGRADES "/%s", name),
                               .version = version,
+                              .opens_s = kept ? opens_s : 0,
                               .toggle_ns = sim.now_ns + (int64_t)sim_below(200 * SECOND)};
     const char *yaml =
         sim_text("apiVersion: " MACHINE_VERSION "\nkind: Upgrade\nmetadata: {name: %s}\n"
-                 "spec: {version: %s, maxUnavailable: %d, trialSeconds: %d}",
-                 name, version, 1 + (int)sim_below(2), TRIAL_S);
+                 "spec: {version: %s, maxUnavailable: %d, trialSeconds: %d%s}",
+                 name, version, 1 + (int)sim_below(2), TRIAL_S,
+                 kept ? sim_text(", window: %s", upgrade_window(opens_s, WINDOW_S)) : "");
     UNTIL(owner_apply(u.path, yaml));
     return u;
 }
@@ -59,9 +72,22 @@ static unsigned count_nodes(const struct upgrade *u, const char *phase)
     return count;
 }
 
+/* By the leader's clock, which may be wrong. */
+static void check_window(const struct upgrade *u)
+{
+    JSON_EACH (entry, json_path(u->object, "status.nodes")) {
+        const int64_t since_s = time_text_ms(json_path_str(entry, "startTime"), 0) / 1000;
+        if (u->opens_s && cstr_eq(json_path_cstr(entry, "phase"), "Draining") &&
+            ((since_s - u->opens_s) % 86400 + 86400) % 86400 >= WINDOW_S)
+            sim_fail("%s is drained outside the window", json_path_cstr(entry, "name"));
+    }
+}
+
 static const char *has_upgraded(struct upgrade *u, unsigned nodes)
 {
     const char *reason = owner_get(u->path, &u->object);
+    if (!reason)
+        check_window(u);
     if (reason || has_ended(u) || count_nodes(u, "Upgraded") >= nodes)
         return reason;
     tend(u);
@@ -88,7 +114,7 @@ static void check_outcome(const struct upgrade *u, bool succeeded)
         }
 }
 
-/* Returns whether it has succeeded. One that has failed is deleted, or health would report it. */
+/* Returns whether it has succeeded. */
 static bool finish(struct upgrade *u)
 {
     for (unsigned nodes = 1; !has_ended(u); nodes++)
@@ -96,8 +122,6 @@ static bool finish(struct upgrade *u)
     const bool succeeded = cstr_eq(json_path_cstr(u->object, "status.phase"), "Succeeded");
     sim_trace("%s has ended: %s", u->path, json_path_cstr(u->object, "status.message"));
     check_outcome(u, succeeded);
-    if (!succeeded)
-        UNTIL(owner_delete(u->path) ?: owner_is_gone(u->path));
     return succeeded;
 }
 
@@ -114,7 +138,7 @@ static struct machine *draw_node(void)
 static struct upgrade replace_midway(struct upgrade *u, const char *version)
 {
     UNTIL(has_upgraded(u, 1));
-    const struct upgrade successor = create(version);
+    const struct upgrade successor = create(NULL, version);
     owner_pause(60000);
     UNTIL(owner_delete(u->path) ?: owner_is_gone(u->path));
     return successor;
@@ -130,14 +154,19 @@ static void upgrade_all(void)
                    fate == IS_REFUSED   ? RELEASE_REFUSED
                    : fate == ROLLS_BACK ? RELEASE_NO_CONTAINERS
                                         : RELEASE_SOUND);
-    struct upgrade u = create(new);
+    const char *kept = fate != IS_DELETED && sim_below(2) ? owner_new_name("upgrade") : NULL;
+    struct upgrade u = create(kept, new);
     if (fate == IS_DELETED)
         u = replace_midway(&u, second);
     /* A fault or another operation can fail a trial too. */
     for (int attempts = 1; !finish(&u); attempts++) {
         if (attempts == MAX_ATTEMPTS)
             sim_fail("no Upgrade succeeds: %s", json_path_cstr(u.object, "status.message"));
-        u = create(fate == SUCCEEDS ? new : second);
+        const char *next = fate == SUCCEEDS ? new : second;
+        /* Unless it takes another release, it would stay failed, and health would report it. */
+        if (!kept || cstr_eq(next, u.version))
+            UNTIL(owner_delete(u.path) ?: owner_is_gone(u.path));
+        u = create(kept, next);
     }
 }
 

@@ -31,6 +31,7 @@ extern const struct scenario clock_scenarios[], joining_scenarios[], token_scena
 extern const struct scenario deleted_volume_scenarios[], encryption_scenarios[];
 extern const struct scenario notify_scenarios[], secret_scenarios[];
 extern const struct scenario upgrade_scenarios[], upgrade_drain_scenarios[];
+extern const struct scenario upgrade_from_git_scenarios[];
 extern const struct scenario kernel_argument_scenarios[], power_scenarios[];
 
 #endif

@@ -1,6 +1,7 @@
 /*
- * The backup before an upgrade: a Backup object that is named after the Upgrade's UID and outlives
- * it. Without a passphrase the encrypted one fails, and a plain one replaces it. See upgrade_int.h.
+ * The backup before an upgrade: a Backup object that is named after the Upgrade's UID or its
+ * status.request, and outlives it. Without a passphrase the encrypted one fails, and a plain one
+ * replaces it. See upgrade_int.h.
  */
 #include "controlplane/controllers/upgrade/upgrade_int.h"
 
@@ -75,7 +76,7 @@ const char *upgrade_backup(struct upgrade_pass *pass)
     struct str mode = json_path_str(pass->spec, "backup");
     if (str_is(mode, "None") || json_get(pass->status, "backup"))
         return NULL;
-    const char *name = upgrade_text(pass, "upgrade-%.8s", pass->uid);
+    const char *name = upgrade_text(pass, "upgrade-%.8s", pass->request);
     const char *plain_name = upgrade_text(pass, "%s-plain", name);
     struct object *encrypted = cache_get(backups, "", name);
     struct object *plain = cache_get(backups, "", plain_name), *o = plain ? plain : encrypted;

@@ -2,6 +2,8 @@
 #include <stdio.h>
 
 #include "controlplane/controllers/upgrade/upgrade_int.h"
+#include "kube/maintenance/window.h"
+#include "lib/codec/time.h"
 #include "lib/release/version.h"
 
 enum { ID_BYTES = 17 };
@@ -19,6 +21,30 @@ const char *upgrade_check_skew(struct upgrade_pass *pass)
             return upgrade_text(pass, "%s runs %s: %s", n->name, n->version, err.text);
     }
     return NULL;
+}
+
+const char *upgrade_check_window(struct upgrade_pass *pass)
+{
+    const struct json *spec = json_get(pass->spec, "window");
+    const int64_t now_s = plan_now_s(pass->plan);
+    struct maintenance_window window;
+    struct err err = {0};
+    const char *member;
+    char time[TIME_TEXT];
+    json_remove(pass->status, "nextWindowTime");
+    if (json_absent(spec))
+        return NULL;
+    if (maintenance_window_parse(spec, &pass->controller->unit.ctl->zones, pass->arena, &window,
+                                 &member, &err) < 0)
+        return upgrade_text(pass, "spec.window.%s: %s", member, err.text);
+    const int64_t next_s = maintenance_window_next_s(&window, now_s);
+    if (next_s == now_s)
+        return NULL;
+    if (next_s == INT64_MAX)
+        return "spec.window never opens";
+    time_format(next_s * 1000000, time);
+    json_set_cstr(pass->arena, pass->status, "nextWindowTime", time);
+    return upgrade_text(pass, "waiting for spec.window, which opens at %s", time);
 }
 
 /* NULL with an external etcd. */

@@ -73,7 +73,8 @@ static void select_upgrade(struct upgrade_pass *pass, const struct ctl_item *u)
     pass->upgrade = u->tree;
     pass->spec = json_get(u->tree, "spec");
     pass->status = status ? json_clone(pass->arena, status) : json_new(pass->arena, JSON_OBJECT);
-    pass->uid = u->object->uid;
+    pass->request =
+        json_get(status, "request") ? json_path_cstr(status, "request") : u->object->uid;
     pass->version = json_path_cstr(pass->spec, "version");
     pass->stopped = is_stopped(u);
 }
@@ -81,16 +82,13 @@ static void select_upgrade(struct upgrade_pass *pass, const struct ctl_item *u)
 static void reconcile_waiting(struct upgrade_pass pass, const struct ctl_item *u,
                               const struct ctl_item *current)
 {
-    if (rank(u) == 0) {
-        update_finalizer(&pass, u, false);
+    if ((rank(u) == 0 && update_finalizer(&pass, u, false)) || u->object->deleting)
         return;
-    }
     select_upgrade(&pass, u);
-    if (pass.stopped)
-        return;
-    upgrade_set_phase(&pass, "Pending",
-                      upgrade_text(&pass, "waiting for Upgrade %s", current->object->name));
-    upgrade_write_status(&pass);
+    if (!pass.stopped)
+        upgrade_set_phase(&pass, "Pending",
+                          upgrade_text(&pass, "waiting for Upgrade %s", current->object->name));
+    upgrade_write_status(&pass); /* one that has ended still observes its generation */
 }
 
 static int reconcile_nodes(struct upgrade_pass *pass)
@@ -130,7 +128,7 @@ static bool has_leftovers(const struct upgrade_controller *c)
 static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p, struct err *err)
 {
     struct upgrade_controller *c = ctx;
-    struct upgrade_pass pass = {.controller = c, .arena = a, .plan = p, .uid = ""};
+    struct upgrade_pass pass = {.controller = c, .arena = a, .plan = p, .request = ""};
     struct upgrade_list all = {.arena = a};
     const struct ctl_item *current = NULL;
     (void)key;

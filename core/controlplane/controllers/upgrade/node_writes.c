@@ -57,9 +57,9 @@ static void request_release(struct upgrade_pass *pass, const struct upgrade_node
     const struct json *trial = json_get(pass->spec, "trialSeconds");
     const struct json *loss = json_get(pass->spec, "allowModuleLoss");
     struct arena *a = pass->arena;
-    struct json *patch = new_patch(a, UPGRADE_REQUEST, pass->uid);
+    struct json *patch = new_patch(a, UPGRADE_REQUEST, pass->request);
     struct json *release = json_object_at(a, json_object_at(a, patch, "spec"), "release");
-    json_set_cstr(a, release, "request", pass->uid);
+    json_set_cstr(a, release, "request", pass->request);
     json_set_cstr(a, release, "version", pass->version);
     json_set_cstr(a, release, "image", json_path_cstr(pass->spec, "image"));
     json_set_bool(a, release, "activate", activate);
@@ -77,13 +77,13 @@ static void store_baseline(struct upgrade_pass *pass, const struct upgrade_node 
         .node = cache_get(c->nodes, "", n->name),
         .machine = cache_get(c->machines, "", n->name),
         .subject = "release",
-        .request = pass->uid,
+        .request = pass->request,
         .time = n->start_time,
     };
     struct json *patch = json_new(pass->arena, JSON_OBJECT);
     /* A configuration trial still needs its own. */
     const unsigned held = maintenance_find(&pass->maintenance, n->name)->causes.held;
-    if (!(held & MAINTENANCE_CONFIGURATION) && cstr_eq(n->spec_request, pass->uid) &&
+    if (!(held & MAINTENANCE_CONFIGURATION) && cstr_eq(n->spec_request, pass->request) &&
         trial_add_baseline(c->unit.ctl, pass->plan, &change, patch))
         upgrade_patch_machine(pass, n, patch);
 }
@@ -92,7 +92,7 @@ static void store_baseline(struct upgrade_pass *pass, const struct upgrade_node 
  * up must not reboot, undrained, whenever it comes back. The baseline goes with it. */
 static bool needs_request(const struct upgrade_pass *pass, const struct upgrade_node *n)
 {
-    if (!cstr_eq(n->own_request, pass->uid))
+    if (!cstr_eq(n->own_request, pass->request))
         return n->awaits_recall && (!pass->upgrade || pass->stopped);
     return !pass->stopped || n->awaits_recall ||
            (n->activate && upgrade_phase_disruptive(n->recorded));
@@ -131,11 +131,11 @@ void upgrade_drive_nodes(struct upgrade_pass *pass)
             store_baseline(pass, n);
         else if (draining && !n->unschedulable && upgrade_cordons(pass))
             upgrade_set_cordon(pass, n, json_path_cstr(pass->upgrade, "metadata.name"));
-        if (n->own_request[0] && !cstr_eq(n->own_request, pass->uid))
+        if (n->own_request[0] && !cstr_eq(n->own_request, pass->request))
             continue; /* that of an earlier Upgrade is withdrawn first */
         if (n->may_activate)
             request_release(pass, n, true);
-        else if (!cstr_eq(n->spec_request, pass->uid) &&
+        else if (!cstr_eq(n->spec_request, pass->request) &&
                  (n->phase == UPGRADE_STAGING || n->phase == UPGRADE_STAGED) && batch++ < BATCH_MAX)
             request_release(pass, n, false);
     }

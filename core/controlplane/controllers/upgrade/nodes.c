@@ -76,7 +76,7 @@ static void read_baseline(struct upgrade_pass *pass, struct upgrade_node *n,
     n->awaits_recall = trial_awaits_recall(machine, baseline);
     n->is_reconfiguring =
         node_configuration_in_progress(machine) && !trial_awaits_workloads(machine, baseline);
-    if (!baseline || !str_is(json_path_str(baseline, "request"), pass->uid))
+    if (!baseline || !str_is(json_path_str(baseline, "request"), pass->request))
         return;
     n->baseline_time = copy(pass, baseline, "time");
     n->awaits_workloads = trial_awaits_workloads(machine, baseline);

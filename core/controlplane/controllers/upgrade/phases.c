@@ -57,14 +57,14 @@ static void set(struct upgrade_node *n, enum upgrade_phase phase, const char *me
 static bool reports(const struct upgrade_pass *pass, const struct upgrade_node *n,
                     const char *phase)
 {
-    return cstr_eq(n->release_request, pass->uid) && cstr_eq(n->release_phase, phase);
+    return cstr_eq(n->release_request, pass->request) && cstr_eq(n->release_phase, phase);
 }
 
 /* A node that has booted the release shows its version before its trial is over. */
 static bool runs_release(const struct upgrade_pass *pass, const struct upgrade_node *n)
 {
     return cstr_eq(n->version, pass->version) && !upgrade_node_switching(n) &&
-           (!cstr_eq(n->release_request, pass->uid) || reports(pass, n, "Confirmed"));
+           (!cstr_eq(n->release_request, pass->request) || reports(pass, n, "Confirmed"));
 }
 
 static bool observe_outcome(struct upgrade_pass *pass, struct upgrade_node *n)

@@ -204,7 +204,7 @@ static const char *start_workers(struct upgrade_pass *pass)
 /* Returns what keeps the next node from starting, or NULL. */
 static const char *start_nodes(struct upgrade_pass *pass)
 {
-    const char *why;
+    const char *why = upgrade_check_window(pass);
     const struct upgrade_node *retrying = first(pass, is_staging_with_message);
     if (first(pass, is_staging))
         return upgrade_text(pass, "staging the release on %s%s%s", names(pass, is_staging),
@@ -213,7 +213,7 @@ static const char *start_nodes(struct upgrade_pass *pass)
         return "paused by spec.paused";
     if (!first(pass, is_staged))
         return NULL;
-    if ((why = upgrade_backup(pass)))
+    if (why || (why = upgrade_backup(pass)))
         return why;
     return first(pass, is_unfinished_control_plane) ? start_control_plane(pass)
                                                     : start_workers(pass);

@@ -5,6 +5,7 @@
 #include "controlplane/controllers/upgrade/upgrade_int.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/condition.h"
+#include "lib/release/format_gate.h"
 
 /* The limits keep the object small, and the events few, with thousands of nodes. */
 enum { MESSAGE_BYTES = 768, NODE_MESSAGES_MAX = 200, EVENTS_MAX = 20 };
@@ -110,6 +111,7 @@ void upgrade_finish(struct upgrade_pass *pass, bool succeeded, const char *reaso
     const char *now = plan_now_text(pass->plan), *phase = succeeded ? "Succeeded" : "Failed";
     upgrade_set_phase(pass, phase, message);
     json_set_cstr(a, pass->status, "completionTime", now);
+    json_remove(pass->status, "nextWindowTime");
     const struct condition_update update = {.type = succeeded ? "Complete" : "Failed",
                                             .status = "True",
                                             .reason = reason,
@@ -165,12 +167,37 @@ void upgrade_report_nodes(struct upgrade_pass *pass)
     json_set_i64(a, pass->status, "upgradedNodes", upgraded);
 }
 
+/* The conditions that kstatus reads. A leader of release 0.4.0 would leave them outdated. */
+static void set_conditions(struct upgrade_pass *pass)
+{
+    const char *phase = json_path_cstr(pass->status, "phase");
+    const bool succeeded = cstr_eq(phase, "Succeeded"), failed = cstr_eq(phase, "Failed");
+    struct condition_update update = {
+        .type = "Ready",
+        .status = condition_status(succeeded),
+        .reason = phase,
+        .message = json_path_cstr(pass->status, "message"),
+        .generation = json_path_i64(pass->status, "observedGeneration", 0),
+        .now = plan_now_text(pass->plan),
+    };
+    if (!format_allows(ctl_format(pass->controller->unit.ctl), GATE_DECLARATIVE_UPGRADES))
+        return;
+    condition_set(pass->arena, pass->status, &update);
+    if (succeeded || failed)
+        condition_remove(pass->status, "Reconciling");
+    update.type = failed ? "Stalled" : "Reconciling";
+    update.status = "True";
+    if (!succeeded)
+        condition_set(pass->arena, pass->status, &update);
+}
+
 void upgrade_write_status(struct upgrade_pass *pass)
 {
     struct arena *a = pass->arena;
     const struct json *before = json_get(pass->upgrade, "status");
     json_set_i64(a, pass->status, "observedGeneration",
                  json_path_i64(pass->upgrade, "metadata.generation", 1));
+    set_conditions(pass);
     if (before && json_equal(before, pass->status))
         return;
     json_set(a, pass->upgrade, "status", pass->status);

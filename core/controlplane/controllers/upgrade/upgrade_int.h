@@ -114,7 +114,8 @@ struct upgrade_pass {
     struct json *upgrade; /* NULL: none is current */
     const struct json *spec;
     struct json *status; /* a copy, to be changed */
-    const char *uid, *version;
+    const char *request; /* the Upgrade's status.request, or without one its UID */
+    const char *version;
     bool stopped;               /* it has ended, or is being deleted */
     const char *format_warning; /* what the owner must do for a new stored format; or NULL */
     struct upgrade_node *nodes; /* by name */
@@ -148,6 +149,8 @@ void upgrade_decide(struct upgrade_pass *pass);
 /* ---- checks.c: each returns NULL, or why the Upgrade or the node cannot go on ---- */
 const char *upgrade_check_skew(struct upgrade_pass *pass);
 const char *upgrade_check_same_cluster(struct upgrade_pass *pass);
+/* For nodes that have not begun. Sets status.nextWindowTime. */
+const char *upgrade_check_window(struct upgrade_pass *pass);
 /* Records the members for upgrade_check_same_cluster. */
 void upgrade_record_members(struct upgrade_pass *pass);
 

@@ -42,13 +42,19 @@ export interface Member extends KubeObject<{ role: string; connected: boolean; m
 
 interface UpgradeStatus extends Progress {
   completionTime: string;
+  nextWindowTime: string;
   totalNodes: number;
   upgradedNodes: number;
   nodes: (Progress & { name: string; previousVersion?: string })[];
 }
 
 export interface Upgrade extends KubeObject<UpgradeStatus> {
-  spec: { version: string; image?: string; allowQuorumLoss?: boolean };
+  spec: {
+    version: string;
+    image?: string;
+    allowQuorumLoss?: boolean;
+    window?: { days?: string[]; start?: string; end?: string; timeZone?: string };
+  };
 }
 
 /** What a Backup has of one claim. */

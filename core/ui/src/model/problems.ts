@@ -143,8 +143,11 @@ export function currentUpgrade(upgrades: Upgrade[]): Upgrade | undefined {
   const sorted = upgrades.toSorted(
     (a, b) => age(0, b.metadata.creationTimestamp) - age(0, a.metadata.creationTimestamp),
   );
+  // An old Upgrade may have taken a new release.
+  const ended = ({ status }: Upgrade): string => status?.completionTime ?? "";
   return (
-    sorted.find(({ status }) => status?.phase !== "Succeeded" && status?.phase !== "Failed") ?? sorted.at(-1)
+    sorted.find(({ status }) => status?.phase !== "Succeeded" && status?.phase !== "Failed") ??
+    sorted.toSorted((a, b) => ended(a).localeCompare(ended(b))).at(-1)
   );
 }
 

@@ -1,9 +1,10 @@
 import type { VNode } from "preact";
 import { useNow, useWatch } from "../api/hooks";
+import type { Upgrade } from "../api/machine-types";
 import { upgrades } from "../api/resources";
 import { ObjectLink, Section, StateText } from "../components/basics";
 import { stateColumn, Table } from "../components/table";
-import { count, DAY_MS } from "../model/format";
+import { count, DAY_MS, formatTime } from "../model/format";
 import { currentUpgrade } from "../model/problems";
 import type { State } from "../model/state";
 import { referenceTo } from "../router";
@@ -12,6 +13,12 @@ function phaseState({ phase: label = "Pending" }: { phase?: string }): State {
   if (["Succeeded", "Upgraded"].includes(label)) return { label, severity: "ok" };
   if (["Failed", "Refused", "RolledBack", "TimedOut"].includes(label)) return { label, severity: "error" };
   return { label, severity: ["Pending", "Skipped"].includes(label) ? "neutral" : "warning" };
+}
+
+function windowText({ spec, status }: Upgrade): string {
+  const { days, start, end, timeZone } = spec.window ?? {};
+  const next = status?.nextWindowTime ? `; opens at ${formatTime(status.nextWindowTime)}` : "";
+  return `${days?.join(", ") || "daily"} from ${start ?? "00:00"} to ${end ?? "00:00"} ${timeZone ?? "UTC"}${next}`;
 }
 
 /** Of the upgrade that runs, or that finished within a day. */
@@ -25,6 +32,7 @@ export function UpgradeProgress(): VNode | null {
       <p>
         <StateText {...phaseState({ phase })} detail={message} />
       </p>
+      {upgrade.spec.window && <p>Window: {windowText(upgrade)}</p>}
       <label>
         <progress value={upgradedNodes} max={totalNodes || 1} /> {upgradedNodes} of{" "}
         {count(totalNodes, "node")} upgraded
