@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "drivers/boot/sysfs.h"
+#include "drivers/replica/replica.h"
 #include "kernel-glue/abi/mountinfo.h"
 #include "kernel-glue/abi/subprocess.h"
 #include "kernel-glue/boot/disks.h"
@@ -55,6 +56,23 @@ static void start_unmounting(const struct mountinfo_entry *e)
         unmount_file_system(e);
 }
 
+static int remove_replicas_in_child(const void *ctx)
+{
+    (void)ctx;
+    return replica_remove_all(false, NULL) < 0;
+}
+
+/* The kubelet has done it, unless it ran out of time. They keep their disks busy, and a suspended
+ * one would block sync. */
+static void remove_replicas(void)
+{
+    enum { LIMIT_S = 5 };
+    pid_t pid;
+    if (subprocess_fork(remove_replicas_in_child, NULL, &pid) < 0 ||
+        subprocess_wait(pid, "", LIMIT_S, NULL) != 0)
+        log_warn("not all devices of replicated volumes have been removed");
+}
+
 void unmount_volumes(const char *state_dir)
 {
     CLEANUP_ARENA struct arena a;
@@ -63,6 +81,7 @@ void unmount_volumes(const char *state_dir)
     struct map started;
     struct stat state = {0};
     char state_device[32];
+    remove_replicas();
     arena_init(&a, SIZE_MAX / 2);
     map_init(&started);
     stat(state_dir, &state);

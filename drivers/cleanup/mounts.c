@@ -8,6 +8,7 @@
 
 #include "drivers/cleanup/cleanup_int.h"
 #include "drivers/cni/named_namespace.h"
+#include "drivers/replica/replica.h"
 #include "kernel-glue/abi/mount_table.h"
 #include "kernel-glue/abi/path.h"
 #include "lib/port/file.h"
@@ -76,4 +77,9 @@ int host_remove_mounts(int data_fd, struct err *err)
     cleanup_note(&rc, named_namespaces_clean_up(&why), &why, err);
     host_remove_if_empty(AT_FDCWD, RUNTIME_KUBELET_DIR);
     return rc;
+}
+
+int host_remove_replicas(bool only_suspended, struct err *err)
+{
+    return host_find_runtime() ? 0 : replica_remove_all(only_suspended, err);
 }

@@ -14,6 +14,7 @@
 #include "lib/port/deleted_volume.h"
 #include "lib/port/file.h"
 #include "lib/port/replaced_volume.h"
+#include "lib/port/replica.h"
 
 enum { ROW_ARENA_BYTES = 256 * 1024 };
 
@@ -32,6 +33,7 @@ static const struct group {
     {"images", NULL},
     {"disks", NULL},
     {"kubelet", NULL},
+    {REPLICA_MOUNTS, NULL},
 };
 
 struct report {

@@ -165,6 +165,10 @@ int files_remove(const struct location *l, enum files_removal removal, struct er
     CLEANUP_FD int parent_fd = -1;
     const char *name;
     struct stat st;
+    if (l->is_replica)
+        return err_set(err, E_FORBIDDEN,
+                       "%.300s belongs to a copy of a replicated volume; delete its claim instead",
+                       l->path);
     if (removal == FILES_REMOVE_CONTENTS)
         return remove_contents(l, err);
     if (!l->below[0])

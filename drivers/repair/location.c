@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "drivers/replica/replica.h"
 #include "kernel-glue/abi/path.h"
 #include "lib/base/str_buffer.h"
 #include "lib/port/data_disk.h"
@@ -49,6 +50,7 @@ static int open_root(struct location *l, const char *directory, int flags, const
     if (path_open_in(top_fd, directory, DIRECTORY | flags, 0, &fd) < 0 ||
         path_open_plain(fd, text, DIRECTORY, true, &l->root_fd) < 0)
         return explain_errno(l->path, err);
+    l->is_replica = replica_is_copy(l->root_fd);
     return 0;
 }
 

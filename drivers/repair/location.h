@@ -23,6 +23,7 @@ struct location {
     char path[PATH_MAX]; /* absolute, without doubled slashes and a final one */
     const char *below;   /* the end of `path`, relative to the root; "" for the root itself */
     int root_fd;
+    bool is_replica; /* the root is a copy of a replicated volume */
 };
 
 /* -E_INVALID: the path is relative or has ".."; -E_FORBIDDEN: it lies in no root. */

@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "drivers/replica/replica_int.h"
@@ -12,7 +13,8 @@
 #include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 
-#define STATE "state"
+#define STATE     "state"
+#define ATTRIBUTE "trusted.keelson.replica" /* a pod cannot set it on its volume */
 
 static const char *const names[REPLICA_FILES] = {
     [REPLICA_METADATA] = "metadata", [REPLICA_DATA] = "data"};
@@ -21,6 +23,11 @@ static int failed(const struct replica_job *job, const char *verb)
 {
     return err_set_errno(job->err, "cannot %s the copy %s/%s", verb, job->call->directory,
                          job->call->name);
+}
+
+bool replica_is_copy(int dir_fd)
+{
+    return fgetxattr(dir_fd, ATTRIBUTE, NULL, 0) >= 0;
 }
 
 void replica_copy_close(struct replica_copy *copy)
@@ -60,6 +67,7 @@ static int create_empty(const struct replica_job *job, int parent_fd, struct rep
         return failed(job, "create");
     const int dir_fd = copy->dir_fd;
     (void)!quota_tree_begin(dir_fd); /* without project quotas, its size is only counted */
+    (void)fsetxattr(dir_fd, ATTRIBUTE, "", 0, 0); /* not every file system can store it */
     path_disable_copy_on_write(dir_fd);
     if (!remove_file(dir_fd, STATE) || fsync(dir_fd) < 0)
         return failed(job, "create");

@@ -289,8 +289,8 @@ int replica_device_grow(const struct replica_job *job, const struct replica_copy
     for (int i = 0; i < REPLICA_FILES; i++)
         if (loop_device_grow(loop_number(job, i)) < 0)
             return err_set_errno(job->err, "cannot grow /dev/loop%u", loop_number(job, i));
-    /* The new blocks are zero in both copies. DRBD accepts that only if it has had a connection;
-     * otherwise it sends them. */
+    /* The new blocks are zero in both copies. DRBD accepts that only if it has ended the last
+     * connection itself, so that it still knows the peer's version. Otherwise it sends them. */
 #define RESIZE "drbdsetup-84 resize %u --assume-peer-has-space"
     if (replica_host_run(job, NULL, RESIZE " --assume-clean", job->minor) == 0)
         return 0;

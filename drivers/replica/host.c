@@ -91,17 +91,23 @@ static bool starts_with(const char *path, const char *prefix)
            str_starts(str_of(text), str_of(prefix));
 }
 
+/* Only the initial network namespace has this setting. */
+static bool is_in_initial_namespaces(void)
+{
+    return process_is_real_root() &&
+           file_exists(FILE_HERE, "/proc/sys/net/core/netdev_max_backlog");
+}
+
 bool replica_host_has_own_module(void)
 {
-    return starts_with(MODULE "/version", "8.4.") &&
+    return is_in_initial_namespaces() && starts_with(MODULE "/version", "8.4.") &&
            starts_with(MODULE "/parameters/usermode_helper", NO_HELPER "\n");
 }
 
 /* NULL if there is none. */
 static const char *find_obstacle(const struct replica_job *job)
 {
-    /* Only the initial network namespace has this setting. */
-    if (!process_is_real_root() || !file_exists(FILE_HERE, "/proc/sys/net/core/netdev_max_backlog"))
+    if (!is_in_initial_namespaces())
         return "DRBD does not work in a network or user namespace; run the node on the host itself";
     if (has_own_resources())
         return "this host uses DRBD itself; remove /etc/drbd.d/*.res, or use other nodes";

@@ -29,4 +29,12 @@ int replica_call_check(const struct replica_call *call, struct err *err) MUST_CH
  * `call` and `err`, and does not block. */
 int replica_job_perform(const struct replica_job *job, struct buf *out) MUST_CHECK;
 
+/* For a node whose processes have ended: unmounts and removes all its devices, in parallel. One
+ * that is suspended is abandoned, and with `only_suspended` nothing else is done. It waits as long
+ * as a disk does. Each failure is also logged. */
+int replica_remove_all(bool only_suspended, struct err *err) MUST_CHECK;
+
+/* Whether an open directory is DIRECTORY/NAME. Needs CAP_SYS_ADMIN. */
+bool replica_is_copy(int dir_fd);
+
 #endif

@@ -146,12 +146,24 @@ static bool is_claimed(const struct replica_job *job)
     return fd < 0 && errno == EBUSY;
 }
 
+/* It keeps the sources of a new container's mounts open for a few seconds. Whoever closes the last
+ * file of a detached file system waits for its device, which the runtime's loop must not. */
+static int wait_for_runtime(const struct replica_job *job)
+{
+    for (int round = 0; round < 2 * REPLICA_WAIT_ROUNDS; round++) {
+        if (!disk_users_include(makedev(REPLICA_DRBD_MAJOR, job->minor), job->runtime))
+            return 0;
+        usleep(REPLICA_WAIT_US);
+    }
+    return err_set(job->err, E_BUSY, "a container that uses /dev/drbd%u is starting", job->minor);
+}
+
 int replica_unmount(const struct replica_job *job)
 {
     CLEANUP_ARENA struct arena a = {0};
     struct mountinfo_entry *first = NULL;
     int rc = replica_kill_users(job);
-    if (rc < 0 || (rc = read_mounts(job, &a, &first)) < 0)
+    if (rc < 0 || (rc = wait_for_runtime(job)) < 0 || (rc = read_mounts(job, &a, &first)) < 0)
         return rc;
     /* A mount may have gone with its peer. */
     for (const struct mountinfo_entry *e = first; e; e = e->next)

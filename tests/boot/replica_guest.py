@@ -12,11 +12,12 @@ from pathlib import Path
 import emulation
 from emulation import BUILD, TOP
 from pc import run
-from waiting import wait
+from waiting import until
 
 NAME = "pvc-00000000-0000-4000-8000-000000000001"
-MODULES = "virtio_pci virtio_blk crc32c_generic ext4 quota_v2 loop".split()
-DEVICES = {"a": "/dev/drbd62000", "b": "/dev/drbd62001"}
+MODULES = "virtio_pci virtio_blk crc32c_generic ext4 quota_v2 loop nf_tables".split()
+MINOR = int(re.findall(r"REPLICA_FIRST_PORT = (\d+)", (TOP / "core/lib/port/replica.h").read_text())[0])  # of a
+DEVICES = {"a": f"/dev/drbd{MINOR}", "b": f"/dev/drbd{MINOR + 1}"}
 DISKS = {"a": "/dev/vda", "b": "/dev/vdb"}
 INIT = f"""#!/bin/busybox sh
 /bin/busybox --install -s /bin
@@ -24,10 +25,10 @@ export PATH=/system/sbin:/sbin:/bin
 mount -t proc proc /proc; mount -t sysfs sys /sys; mount -t devtmpfs dev /dev
 mount -t cgroup2 cgroup /sys/fs/cgroup
 mount --make-rshared /
-modprobe -a {" ".join(MODULES)}
+/sbin/modprobe -a {" ".join(MODULES)}
 ip link set lo up
 echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind
-exec <>/dev/ttyS1 >&0 2>&0; stty raw -echo; echo status=0; exec sh
+exec <>/dev/ttyS1 >&0 2>&0; stty raw -echo; echo status=0; exec sh /dev/ttyS1
 """
 
 
@@ -68,7 +69,7 @@ class Guest:
     def prepare(self) -> None:
         self.response("boot")
         for side, disk in DISKS.items():
-            self.sh(f"mke2fs -qF -text4 -b4096 -m0 -Oproject,quota -Elazy_journal_init=1 {disk}")
+            self.sh(f"/system/sbin/mke2fs -qF -text4 -b4096 -m0 -Oproject,quota -Elazy_journal_init=1 {disk}")
             self.mount(side)
             self.sh(f"mkdir /{side}/volumes")
 
@@ -86,6 +87,8 @@ class Guest:
 
     def sh(self, script: str) -> str:
         """Its output; each of its commands must succeed."""
+        with (self.dir / "commands").open("a") as log:
+            print(script, file=log)
         self.line.sendall(f"sh -ec {shlex.quote(script)} </dev/null 2>&1; echo status=$?\n".encode())
         return self.response(script)
 
@@ -94,8 +97,7 @@ class Guest:
         self.sh(f"(set +e; sh -ec {shlex.quote(script)}; echo exit=$?) >/tmp/{name} 2>&1 &")
 
     def result(self, name: str) -> str:
-        wait(lambda: "exit=" in self.sh(f"cat /tmp/{name}"), f"the end of {name}")
-        return self.sh(f"cat /tmp/{name}")
+        return until(lambda: self.sh(f"cat /tmp/{name}"), lambda text: "exit=" in text, what=f"the end of {name}")
 
     def attempt(self, side: str, command: str) -> str:
         """The last action's result."""

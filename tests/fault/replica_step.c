@@ -4,6 +4,8 @@
  *
  *   replica_step a|b ACTION[,ACTION...] [KEY=VALUE...]   prints a line for each action
  *   replica_step status                                  prints both devices
+ *   replica_step remove                                  removes them, as a shutdown does
+ *   replica_step empty PATH                              as keelson files remove --contents
  *   replica_step model                                   reads such commands, and faults
  *
  * The copy a is in /a, and goes through the engine, which gets all actions at once. The copy b is
@@ -16,6 +18,7 @@
 
 #include "../sim/drbd/drbd_model.h"
 #include "drivers/loop/epoll.h"
+#include "drivers/repair/files.h"
 #include "drivers/replica/replica.h"
 #include "drivers/runtime/engine_int.h"
 #include "kube/volume/replicated.h"
@@ -179,6 +182,15 @@ static int print_devices(void)
     return 0;
 }
 
+static int empty(const char *path)
+{
+    struct location l;
+    struct err err = {0};
+    const bool ok = location_open(&l, "/a", false, path, &err) == 0 &&
+                    files_remove(&l, FILES_REMOVE_CONTENTS, &err) == 0;
+    return puts(ok ? "ok" : err.text) < 0;
+}
+
 /* ---- the model ---- */
 
 static int change_model(struct drbd_model_node *node, struct drbd_model_node *peer, char **words)
@@ -236,6 +248,10 @@ static int run_model(void)
 
 int main(int argc, char **argv)
 {
+    if (argc == 2 && cstr_eq(argv[1], "remove"))
+        return replica_remove_all(false, NULL) < 0;
+    if (argc == 3 && cstr_eq(argv[1], "empty"))
+        return empty(argv[2]);
     if (argc < 3)
         return argc < 2 ? 2 : cstr_eq(argv[1], "model") ? run_model() : print_devices();
     const int side = cstr_eq(argv[1], "b");

@@ -154,8 +154,11 @@ int host_node_stop(const struct host_node *node, struct err *err)
         return err_set(err, E_BUSY, "a running Keelson uses %s: stop it first", node->data_dir);
     if (fd >= 0 && !file_exists(fd, "pods")) /* only a control plane ran here */
         return 0;
+    if ((rc = host_remove_replicas(true, err)) < 0)
+        return rc;
     const int pods = fd < 0 ? 0 : remove_pods(node, err);
-    if (pods < 0 || (fd >= 0 && (rc = host_remove_mounts(fd, err)) < 0))
+    if (pods < 0 || (rc = host_remove_replicas(false, err)) < 0 ||
+        (fd >= 0 && (rc = host_remove_mounts(fd, err)) < 0))
         return pods < 0 ? pods : rc;
     if (fd < 0)
         terminal_line(stdout, "%s is missing. If it had running pods, reboot to stop them.",

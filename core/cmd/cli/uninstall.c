@@ -14,6 +14,7 @@
 #include "lib/ipc/role.h"
 #include "lib/port/file.h"
 #include "lib/port/host_cleanup.h"
+#include "lib/port/replica.h"
 #include "lib/port/stored_format.h"
 #include "machine/config/config_sources.h"
 
@@ -26,6 +27,7 @@ static const char *const data_entries[] = {"admin.kubeconfig",
                                            CONFIG_STORED_DIR,
                                            "images",
                                            "volumes",
+                                           REPLICA_MOUNTS,
                                            "logs",
                                            "run",
                                            "kubelet",

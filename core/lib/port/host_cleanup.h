@@ -25,6 +25,9 @@ int host_remove_pods(int data_fd, int running_fd, int grace_ms, struct err *err)
 /* The pods' mounts, and those that show the data directory in /var/log and /var/lib/kubelet. A file
  * system that the administrator has mounted for the data directory stays. */
 int host_remove_mounts(int data_fd, struct err *err) MUST_CHECK;
+/* The devices of replicated volumes, unless a node is running. With `only_suspended`, it only fails
+ * the I/O of those that wait for their peers, so that their pods can exit. */
+int host_remove_replicas(bool only_suspended, struct err *err) MUST_CHECK;
 /* Keelson's links, routes, nftables tables and IPVS services, and the DNS address. */
 int host_remove_network(const struct net_addr *dns, struct err *err) MUST_CHECK;
 
