@@ -15,7 +15,6 @@ import replicated_records as records
 from page import Page
 from pods import same, thing
 from view_steps import PROBLEM, check_first_view
-from waiting import until
 
 TABLE = "[aria-label='replicated volumes'] tbody tr"
 
@@ -92,7 +91,7 @@ def a_deleted_volume_comes_back_replicated(h: Node, page: Page) -> None:
     page.go("volumes")
     page.click("Undelete")
     page.confirm("Undelete")
-    volume = until(lambda: h.api().find("persistentvolume", "pvc-3"))
+    volume = h.api().get("persistentvolume", "pvc-3")
     same(volume["spec"]["local"]["path"], "/state/replicated/pvc-3/keelson-3/pvc-3")
     same(volume["metadata"]["annotations"]["machine.keelson.dev/replicated"], "true")
 
