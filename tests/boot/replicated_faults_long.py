@@ -270,7 +270,7 @@ def secondary_reboots(s: Site) -> None:
 def resynchronization_is_interrupted(s: Site) -> None:
     with partition(s, s.secondary):
         s.wait_written(s.primary)
-        s.on(s.primary, f"cd {s.volume.directory} && yes {s.random.random()} | dd of=ballast bs=1M count=32 iflag=fullblock conv=fsync")
+        s.on(s.primary, f"cd {s.volume.directory} && dd if=/dev/urandom of=ballast bs=1M count=32 conv=fsync")
     s.on(s.secondary, "until grep -q SyncTarget /proc/drbd; do usleep 50000; done")
     node, fault = s.random.choice([s.primary, s.secondary]), s.random.choice(["power", "power", "disk", "network", "runtime"])
     print(f"# then: {fault} of {node}")

@@ -131,7 +131,7 @@ def a_volume_is_expanded_under_writes(c: Cluster) -> None:
 
 def an_export_is_imported_over_a_volume_that_is_more_than_half_full(c: Cluster) -> None:
     volume = create(c, "archived", "100Mi")
-    pods.inside(c, "archived", f"yes | head -c {60 * MIB} >/v/large")
+    pods.inside(c, "archived", "dd if=/dev/urandom of=/v/large bs=1M count=60")
     files = fill(c, "archived")
     c.command("keelson volume export archived archived.tar --consistent")
     pods.inside(c, "archived", "rm /v/top; echo new >/v/new")
