@@ -35,9 +35,10 @@ def member(name: str, role: str, connected: bool = True) -> Any:
     return {"metadata": {"name": name}, "spec": {"address": "192.0.2.1:2380"}, "status": {"role": role, "connected": connected}}
 
 
-def upgrade(phase: str, *nodes: str, message: str = "", name: str = "u", created: str = "2030", **spec: Any) -> Any:
+def upgrade(phase: str, *nodes: str, message: str = "", name: str = "u", created: str = "2030", ended: str = "", **spec: Any) -> Any:
     return {"metadata": {"name": name, "creationTimestamp": created}, "spec": {"version": "1.3.0", **spec},
             "status": {"phase": phase, "message": message, "totalNodes": len(nodes), "upgradedNodes": nodes.count("Upgraded"),
+                       **({"completionTime": ended} if ended else {}),
                        "nodes": [{"name": n, "phase": p} for n, p in zip("abc", nodes)]}}
 
 
@@ -66,6 +67,7 @@ def health_has_a_meaningful_exit_status(api: MockAPI) -> None:
         ({"upgrades": items(upgrade("Progressing"))}, 0, "Note: the Upgrade u to 1.3.0 is Progressing"),
         ({"upgrades": items(upgrade("Failed", message="b rolled back"))}, 1, "is Failed: b rolled back"),
         ({"upgrades": items(upgrade("Succeeded", created="2031"), upgrade("Failed"))}, 0, "is healthy"),
+        ({"upgrades": items(upgrade("Succeeded", created="2031", ended="2031"), upgrade("Failed", ended="2032"))}, 1, "is Failed"),
         ({"nodeconfigurations": items(configuration)}, 1, "Problem: the NodeConfiguration mtu is Failed: b reverted"),
         ({"nodemachines": failure(404, "an older release")}, 0, "is healthy"),
         ({"upgrades": failure(403, "forbidden")}, 0, "Note: Upgrades were not checked"),
