@@ -365,6 +365,9 @@ ifneq ($(filter $(BUILD)/tests/unit/%,$(MAKECMDGOALS)),)
 include tests/unit/shipped.mk
 endif
 $(call prog,tests/unit/lib/port/drbd_model_test.c): $(call obj,$(wildcard tests/sim/drbd/*.c))
+$(call prog,tests/unit/kube/volume/replica_arbiter_test.c): $(call obj,$(filter-out %/explore.c,$(wildcard tests/sim/drbd/*.c tests/sim/replicas/*.c)))
+# Those objects follow the archives.
+$(call prog,tests/unit/kube/volume/replica_arbiter_test.c): private LDFLAGS_asan += -Wl,-u,replica_decide,-u,replica_record_read,-u,json_parse
 $(foreach t,$(WHOLE),$(eval $(call program,$(t),$(below_asan))))
 $(call prog,tests/fault/network_test.c tests/fault/deaths_test.c): $(call obj,tests/fault/two_nodes.c)
 $(call prog,tests/fault/attach_test.c tests/fault/attach_random_test.c): $(call obj,tests/fault/attach_world.c \

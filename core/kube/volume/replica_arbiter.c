@@ -239,11 +239,12 @@ static bool should_meet(const struct view *v, const struct replica_report *self)
     return !is_meeting(r) || !(has_joined(v) || may_join(v));
 }
 
+/* A node has a generation only after it has flushed the blocks that it has received. */
 static bool should_confirm(const struct view *v, const struct replica_report *self)
 {
     const struct replica_record *r = v->r;
-    return r->primary == REPLICA_SELF && !r->peer_current && !r->other_pair &&
-           self->state == REPLICA_IN_SYNC && r->peer.state == REPLICA_IN_SYNC && self->generation &&
+    return r->primary == REPLICA_SELF && !r->peer_current && self->state == REPLICA_IN_SYNC &&
+           r->peer.state == REPLICA_IN_SYNC && self->generation &&
            self->generation == r->peer.generation;
 }
 
@@ -391,7 +392,7 @@ static bool may_join_as_secondary(const struct view *v)
     if (!may_join(v) || r->other_pair)
         return false;
     if (is_meeting(r))
-        return v->l->presence == REPLICA_PRESENT && !must_rebuild(v) && !v->l->stored.other_peer;
+        return v->l->presence == REPLICA_PRESENT && !v->l->stored.other_peer;
     return r->primary == REPLICA_PEER && is_joined(r->peer.state) && r->peer.promoted;
 }
 

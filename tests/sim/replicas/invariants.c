@@ -99,7 +99,25 @@ static const char *check_undisturbed(const struct world *before, const struct wo
     return stays || w->lost_copy ? NULL : "a healthy primary is stopped";
 }
 
-const char *check_decision(const struct world *w, unsigned n, const struct replica_decision *d)
+/* Of a node that knows its present state. */
+static const char *check_choice(const struct world *before, const struct world *w, unsigned n)
+{
+    const struct node *node = &before->nodes[n];
+    const bool claims = w->record.id != before->record.id && w->record.primary == n;
+    if (node->old_observation.valid)
+        return NULL;
+    if (claims && (node->unreadable || node->disk_broken))
+        return "a node claims an epoch that it cannot join";
+    const bool offers = w->record.reports[n].candidate > before->record.reports[n].candidate;
+    if (offers && w->record.peer_current && !w->forced && !world_has_all_writes(before, n))
+        return "a candidate lacks an acknowledged write";
+    if (node_record(before, n)->deletion && w->nodes[n].drbd.copy.exists > node->drbd.copy.exists)
+        return "a copy of a deleted volume is created";
+    return NULL;
+}
+
+static const char *check_decision(const struct world *w, unsigned n,
+                                  const struct replica_decision *d)
 {
     const struct node *node = &w->nodes[n];
     if (node->old_observation.valid)
@@ -111,27 +129,43 @@ const char *check_decision(const struct world *w, unsigned n, const struct repli
     return NULL;
 }
 
+/* The controller relies on that when it force-deletes them. */
+static bool stops_pods_in_time(const struct world *w, unsigned n)
+{
+    const struct node *node = &w->nodes[n];
+    if (!node->has_pods || !node->drbd.device.suspended || node->old_observation.valid)
+        return true;
+    const enum replica_step step = node_decide(w, n, true).step;
+    return step == REPLICA_STEP_STOP_PODS || step == REPLICA_STEP_PROMOTE;
+}
+
 const char *check_move(const struct world *before, const struct world *after, struct move move)
 {
     const char *violation = check_primaries(after);
     for (unsigned each = 0; each < NODES && !violation; each++)
         violation = check_copies(before, after, each);
+    if (!violation && move.kind == DECIDE)
+        violation = check_choice(before, after, move.node);
     if (!violation)
         violation = check_undisturbed(before, after);
     if (violation)
         return violation;
     const unsigned n = move.node % NODES;
+    const struct record *seen = node_record(before, n);
+    const bool is_spare = before->nodes[n].step.step == REPLICA_STEP_ERASE ||
+                          seen->reports[other_of(seen->members, n)].state == REPLICA_KEPT;
     /* After a wipe, a write may end that only the lost disk had, or the other had not flushed. The
      * other may also be erased, because the lost one was reported as kept. */
     const bool is_physical = before->writes[POD_BLOCK] == IN_FLIGHT || move.kind == POWER_OFF ||
-                             (move.kind >= POWER && move.kind <= DEATH) ||
-                             before->nodes[n].drbd.copy.exists > after->nodes[n].drbd.copy.exists;
+                             (move.kind >= POWER && move.kind <= DEATH) || is_spare;
     const bool was_ordered = after->erasing || move.kind == WIPE || after->forced;
     if (!was_ordered && has_current_copy(before) && !has_current_copy(after) &&
         after->writes[FORMAT_BLOCK] == ACKNOWLEDGED && !(is_physical && after->lost_copy))
         return "no copy has all acknowledged writes any more";
     if (move.kind == OVERDUE && move.fair && after->fault == SHUTDOWN)
         return "a shutdown has to wait for its deadline";
+    if (move.kind == NOTICE && !stops_pods_in_time(after, n))
+        return "a suspended primary keeps its pods";
     if (!after->nodes[n].step.step && (after->nodes[n].overdue || move.kind == POD_START)) {
         const struct replica_decision d = node_decide(after, n, false);
         return check_decision(after, n, &d);

@@ -257,8 +257,7 @@ static void list_node_faults(struct list *l, unsigned n)
     possible(l, !node->off && !node->leaving, SHUTDOWN, n, 0);
     possible(l, r->wanted != n, MOVE, n, 0);
     possible(l, r->primary == other && !r->takeover, TAKEOVER, n, 0);
-    possible(l, r->primary == other && r->reports[other].promoted && !r->peer_current, REPLACE, n,
-             0);
+    possible(l, r->primary == other && r->reports[other].promoted, REPLACE, n, 0);
     possible(l, !r->deletion && r->promote == NOBODY, PROMOTE, n, 0);
 }
 

@@ -189,7 +189,11 @@ const char *node_run(struct world *w, unsigned n, unsigned stop)
         case REPLICA_STEP_UNMOUNT:
             if (node->has_pods)
                 return "a volume is unmounted under a pod";
-            node->mounted_size = node_is_stalled(node) ? node->mounted_size : 0;
+            if (node_is_stalled(node))
+                break;
+            /* Its last commit has a flush, which waits for the peer. */
+            drbd_model_barrier(&node->drbd, node_peer(w, n));
+            node->mounted_size = 0;
             break;
         case REPLICA_STEP_KEEP:
         case REPLICA_STEP_ERASE:

@@ -48,6 +48,11 @@ const char *const move_names[MOVE_KINDS] = {
     [PROMOTE] = "promote",
 };
 
+const char *const step_names[] = {"",       " promote",   " join",    " connect", " disconnect",
+                                  " mount", " stop-pods", " unmount", " demote",  " abandon",
+                                  " down",  " keep",      " erase"};
+const char *const change_names[] = {"", " report", " claim", " meet", " confirm", " reset"};
+
 static const char letters[] = "abc-";
 
 static const char *word(bool shown, const char *text)
@@ -57,15 +62,11 @@ static const char *word(bool shown, const char *text)
 
 void print_move(const struct world *before, struct move move)
 {
-    static const char *const steps[] = {
-        "",         " promote", " join",    " connect", " disconnect", " mount", " stop-pods",
-        " unmount", " demote",  " abandon", " down",    " keep",       " erase"};
-    static const char *const changes[] = {"", " report", " claim", " meet", " confirm", " reset"};
     printf("%s%c %s", word(move.faults, "FAULT "), letters[move.node], move_names[move.kind]);
     if (move.kind == DECIDE || move.kind == ERROR) {
         const struct replica_decision d = node_decide(before, move.node, move.argument & TIMERS);
-        printf("%s%s%s%s", word(move.argument & DO_STEP, steps[d.step]),
-               word(move.argument & (DO_WRITE | LATE_WRITE), changes[d.change]),
+        printf("%s%s%s%s", word(move.argument & DO_STEP, step_names[d.step]),
+               word(move.argument & (DO_WRITE | LATE_WRITE), change_names[d.change]),
                word(move.argument & LATE_WRITE, " (late)"),
                word(move.argument & TIMERS, " (timers)"));
     } else if (move.argument) {

@@ -207,13 +207,13 @@ bool world_is_healthy(const struct world *w);
 bool world_may_wait(const struct world *w);
 bool world_has_all_writes(const struct world *w, unsigned n);
 const char *check_move(const struct world *before, const struct world *after, struct move move);
-const char *check_decision(const struct world *w, unsigned n, const struct replica_decision *d);
 /* For a state in which nothing happens any more. */
 const char *check_rest(const struct world *w);
 
 /* ---- print.c ---- */
 
 extern const char *const move_names[MOVE_KINDS];
+extern const char *const step_names[], *const change_names[]; /* after a space */
 void print_move(const struct world *before, struct move move);
 void print_world(const struct world *w);
 
