@@ -481,26 +481,26 @@ $(BUILD)/sim/keelson: $(call objects_in,world/guest runtime appliance) $(BUILD)/
 $(BUILD)/sim/churn/keelson: private LDFLAGS_$(ARCH) += $(call wraps_in,churn/guest)
 $(BUILD)/sim/churn/keelson: $(call objects_in,world/guest churn/guest runtime appliance) $(BUILD)/core_main.a $(below_ship)
 	@$(link_simulator)
-$(BUILD)/sim/churn/churn_sim: $(WORLD) $(filter-out %/cluster_sim.o,$(call objects_in,churn cluster runtime/host)) \
+$(BUILD)/sim/churn/churn_sim: $(WORLD) $(filter-out %/cluster_sim.o,$(call objects_in,churn cluster drbd runtime/host)) \
     $(below_ship) | $(BUILD)/sim/churn/keelson
 	@$(link_simulator)
 check-churn: $(BUILD)/sim/churn/churn_sim
 	@$< seed=$(SEED) seeds=$(SEEDS) rounds=$(ROUNDS) trace=$(TRACE) profile=$(PROFILE) $(CASE)
-$(BUILD)/sim/cluster_sim: $(WORLD) $(call objects_in,cluster runtime/host) $(below_ship) | $(BUILD)/sim/keelson
+$(BUILD)/sim/cluster_sim: $(WORLD) $(call objects_in,cluster drbd runtime/host) $(below_ship) | $(BUILD)/sim/keelson
 	@$(link_simulator)
 check-cluster: $(BUILD)/sim/cluster_sim
 	@$< seed=$(SEED) seeds=$(SEEDS) trace=$(TRACE) $(CASE)
-$(BUILD)/sim/controllers_sim: $(WORLD) $(filter-out %/cluster_sim.o,$(call objects_in,controllers cluster runtime/host)) \
+$(BUILD)/sim/controllers_sim: $(WORLD) $(filter-out %/cluster_sim.o,$(call objects_in,controllers cluster drbd runtime/host)) \
     $(below_ship) | $(BUILD)/sim/keelson
 	@$(link_simulator)
 check-controllers: $(BUILD)/sim/controllers_sim
 	@$< seed=$(SEED) seeds=$(SEEDS) trace=$(TRACE) $(CASE)
-$(BUILD)/sim/scenarios_sim: $(WORLD) $(filter-out %/cluster_sim.o,$(call objects_in,scenarios cluster runtime/host)) \
+$(BUILD)/sim/scenarios_sim: $(WORLD) $(filter-out %/cluster_sim.o,$(call objects_in,scenarios cluster drbd runtime/host)) \
     $(below_ship) | $(BUILD)/sim/keelson
 	@$(link_simulator)
 check-scenarios: $(BUILD)/sim/scenarios_sim
 	@$< seed=$(SEED) seeds=$(SEEDS) trace=$(TRACE) $(CASE)
-$(BUILD)/sim/restores_sim: $(WORLD) $(filter-out %/cluster_sim.o,$(call objects_in,restores cluster runtime/host)) \
+$(BUILD)/sim/restores_sim: $(WORLD) $(filter-out %/cluster_sim.o,$(call objects_in,restores cluster drbd runtime/host)) \
     $(below_ship) | $(BUILD)/sim/keelson
 	@$(link_simulator)
 check-restores: $(BUILD)/sim/restores_sim

@@ -7,6 +7,7 @@
 #include "tests/sim/cluster/backups.h"
 #include "tests/sim/cluster/encryption.h"
 #include "tests/sim/cluster/pods.h"
+#include "tests/sim/cluster/replicas.h"
 #include "tests/sim/cluster/restic.h"
 #include "tests/sim/cluster/slots.h"
 #include "tests/sim/cluster/volumes.h"
@@ -77,6 +78,7 @@ void machine_power_off(struct machine *m)
     pods_power_off(m->id);
     restic_power_off(m->id);
     world_power(m->id, false);
+    replicas_power_off(m->id);
 }
 
 void machine_power_on(struct machine *m)
@@ -94,6 +96,7 @@ void machine_wipe(struct machine *m)
     volumes_give_up(m->id);
     if (m->control)
         backups_lose_holder();
+    replicas_wipe(m->id);
     containers_wipe(m->id);
     slots_erase(m);
     world_remove(m->id, DATA_DIR);
@@ -128,6 +131,8 @@ static long serve_call(int machine, int operation, void *argument)
     if (operation == APPLIANCE_CALL)
         return slots_serve(&machines[machine], argument) || restic_serve(machine, argument) ||
                encryption_serve(machine, argument);
+    if (replicas_serve(machine, (enum table_call)operation, argument))
+        return 0;
     const long table = containers_call(machine, operation, argument);
     if (operation == TABLE_START) {
         struct fake_container *c = ((struct table_request *)argument)->container;

@@ -3,6 +3,7 @@
 
 #include "lib/codec/condition.h"
 #include "tests/sim/cluster/machines.h"
+#include "tests/sim/cluster/replicas.h"
 #include "tests/sim/cluster/volumes.h"
 #include "tests/sim/cluster/workloads.h"
 
@@ -44,6 +45,7 @@ static void starting(int machine, const struct fake_container *started)
             if (cstr_eq(c->pod->namespace, p->namespace) && cstr_eq(c->pod->name, p->name))
                 sim_fail("two pods run as %s/%s: %s on node%d and %s on node%d", p->namespace,
                          p->name, c->pod->uid, m->id + 1, p->uid, machine + 1);
+    replicas_check_start(machine, started);
     volumes_write_row(machine, started);
 }
 

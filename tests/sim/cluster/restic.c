@@ -7,6 +7,7 @@
 #include "lib/port/repair.h"
 #include "lib/port/volume_copy_call.h"
 #include "tests/sim/cluster/machines.h"
+#include "tests/sim/cluster/replicas.h"
 #include "tests/sim/cluster/repository.h"
 #include "tests/sim/cluster/volumes.h"
 
@@ -293,6 +294,12 @@ static int list(struct step *s)
     return 0;
 }
 
+static bool is_unmounted(const struct step *s)
+{
+    const char *path = argument(s, "path");
+    return is_replicated_path(path) && !replicas_is_mounted(s->machine, path);
+}
+
 /* The only part of a volume is the file `rows`. */
 static int restore(struct step *s)
 {
@@ -304,11 +311,15 @@ static int restore(struct step *s)
         return err_set(&s->err, E_NOT_FOUND, "the repository no longer has that snapshot");
     }
     struct restic_record *r = snapshot->content;
+    if (is_unmounted(s))
+        return err_set(&s->err, E_NOT_FOUND, "%s does not exist", staging);
     put(&staged[s->machine], argument(s, "path"), NULL);
     world_remove(s->machine, staging);
     world_write(s->machine, file, STR("half of a restore"));
     if (before_object(s) != OBJECT_CHANGES)
         return fail_target(s);
+    if (is_unmounted(s) || !*world_list(s->machine, staging))
+        return err_set(&s->err, E_IO, "%s is gone", staging);
     if (restic_is_damaged(r)) {
         misses++;
         return err_set(&s->err, E_IO, RESTIC_DAMAGE_MESSAGE);

@@ -1,12 +1,14 @@
 /* See volumes.h. */
 #include "tests/sim/cluster/volumes.h"
 
+#include "kube/volume/replicated.h"
 #include "kube/volume/storage.h"
 #include "kube/volume/volume_copy.h"
 #include "lib/base/assert.h"
 #include "lib/base/map.h"
 #include "lib/base/str_buffer.h"
 #include "tests/sim/cluster/machines.h"
+#include "tests/sim/cluster/replicas.h"
 #include "tests/sim/cluster/restic.h"
 #include "tests/sim/cluster/workloads.h"
 
@@ -62,6 +64,8 @@ static void note_restore(struct volume *v)
 
 static void check_rows(struct volume *v)
 {
+    if (is_replicated_path(v->directory) && !replicas_is_mounted(v->machine, v->directory))
+        return;
     note_restore(v);
     if (!str_is(world_read(v->machine, rows_path(v)), v->rows))
         sim_fail("the volume %s of %s/%s has lost its rows", v->name, v->namespace, v->pod);
@@ -107,13 +111,32 @@ void volumes_write_row(int machine, const struct fake_container *c)
     if (!c->pod->volume[0])
         return;
     struct volume *v = find_or_add(machine, c->pod);
-    if (!cstr_eq(v->namespace, c->pod->namespace) || !cstr_eq(v->pod, c->pod->name))
+    if (!is_replicated_path(v->directory) &&
+        (!cstr_eq(v->namespace, c->pod->namespace) || !cstr_eq(v->pod, c->pod->name)))
         sim_fail("%s/%s writes to the volume of %s/%s", c->pod->namespace, c->pod->name,
                  v->namespace, v->pod);
     check_rows(v);
     v->deletable |= map_get(&deletable_pods, str_of(v->pod)) != NULL;
     v->rows = sim_text("%s%s\n", v->rows, c->id);
     world_write(machine, rows_path(v), str_of(v->rows));
+}
+
+void volumes_follow(int machine, const char *name)
+{
+    EACH (v) {
+        if (!cstr_eq(v->name, name))
+            continue;
+        const char *rows = volumes_read_rows(machine, v->directory);
+        v->machine = machine;
+        note_restore(v);
+        if (!str_starts(str_of(v->rows), str_of(rows))) { /* a restore was not acknowledged */
+            v->replaced_rows = v->rows;
+            v->restore = NULL;
+        } else if (!cstr_eq(v->rows, rows)) {
+            v->replaced_rows = v->rows;
+        }
+        v->rows = rows;
+    }
 }
 
 static bool is_in_use(const struct volume *v)
@@ -183,6 +206,8 @@ void volumes_check_restored(const char *uid)
 
 static void check_deletion(int machine, const char *directory, bool kept)
 {
+    if (replicas_check_removal(machine, directory))
+        return;
     if (!kept)
         set_member(&wiped, strrchr(directory, '/') + 1, true);
     EACH (v) {
@@ -212,10 +237,11 @@ void volumes_check_move(int machine, const char *directory, enum deleted_volume_
 void volumes_give_up(int machine)
 {
     for (const char *const *name = world_list(machine, DATA_DIR "/volumes"); *name; name++)
-        set_member(&wiped, sim_text("%.*s", (int)strcspn(*name, "+"), *name), true);
+        if (!replicas_volume(sim_text("%.*s", (int)strcspn(*name, "+"), *name)))
+            set_member(&wiped, sim_text("%.*s", (int)strcspn(*name, "+"), *name), true);
     set_member(&wiped, machines[machine].name, true);
     EACH (v) {
-        v->given_up |= v->machine == machine;
+        v->given_up |= v->machine == machine && !is_replicated_path(v->directory);
         v->kept &= v->machine != machine;
     }
 }
@@ -232,7 +258,7 @@ static bool is_given_up(const struct json *volume)
 {
     const struct str node =
         json_str(json_get(json_path(volume, "metadata.labels"), STORAGE_LOCAL_NODE));
-    bool node_removed = map_get(&wiped, node);
+    bool node_removed = map_get(&wiped, node) && !storage_is_replicated(volume);
     EACH_MACHINE (m)
         node_removed &= !str_is(node, m->name) || !(m->joined || m->busy);
     return node_removed || map_get(&wiped, str_of(name_of(volume))) ||

@@ -27,6 +27,8 @@ struct volume *volumes_find(const char *namespace, const char *pod);
 const char *volumes_read_rows(int machine, const char *directory);
 
 void volumes_write_row(int machine, const struct fake_container *c);
+/* A replicated volume has been mounted there. replicas.h has checked what was acknowledged. */
+void volumes_follow(int machine, const char *name);
 void volumes_check_removal(int machine, const char *directory);
 /* A deleted volume that is kept must have its rows if a restore brings it back. */
 void volumes_check_move(int machine, const char *directory, enum deleted_volume_action action);

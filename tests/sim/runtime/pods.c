@@ -8,7 +8,7 @@
 #include "lib/port/probe_image.h"
 #include "tests/sim/runtime/fake.h"
 
-enum { CRASH_POLL_MS = 1000, PROBE_MS = 100, DEFAULT_STOP_MS = 200 };
+enum { CRASH_POLL_MS = 1000, HUNG_POLL_MS = 100, PROBE_MS = 100, DEFAULT_STOP_MS = 200 };
 
 #define EACH_CONTAINER(c) \
     for (struct fake_container *c = table()->containers, *end = c + TABLE_CONTAINERS; c < end; c++)
@@ -52,6 +52,8 @@ static void report_exits(void *ctx)
         if (c->state == RUNTIME_RUNNING && (c->exit_ns - now_ns) / 1000000 < next_ms)
             next_ms = (c->exit_ns - now_ns) / 1000000 + 1;
     }
+    if (next_ms <= 0) /* it hangs */
+        next_ms = HUNG_POLL_MS;
     if (next_ms != INT64_MAX)
         loop_timer_set(r->loop, &r->exits, next_ms < CRASH_POLL_MS ? next_ms : CRASH_POLL_MS);
 }
@@ -101,34 +103,37 @@ static void pod_create(void *self, const struct runtime_pod *from, runtime_done_
     fake_respond(done, ctx, 0);
 }
 
-static void kill_pod(struct fake_pod *p)
+/* -E_BUSY: a process cannot exit yet. */
+static int kill_pod(struct fake_pod *p)
 {
+    int rc = 0;
     p->alive = false;
     EACH_CONTAINER (c)
         if (c->pod == p) {
             send_signal(c, SIGKILL);
             c->unreported = false;
+            rc = c->hung ? -E_BUSY : rc;
         }
+    return rc;
 }
 
 static void pod_stop(void *self, const char *uid, runtime_done_fn *done, void *ctx)
 {
     struct fake_pod *p = fake_pod_find(uid);
+    const int rc = p ? kill_pod(p) : 0;
     (void)self;
-    if (p) {
-        kill_pod(p);
+    if (p && rc == 0)
         p->addr_count = 0;
-    }
-    fake_respond(done, ctx, 0);
+    fake_respond(done, ctx, rc);
 }
 
 static void pod_remove(void *self, const char *uid, runtime_done_fn *done, void *ctx)
 {
     struct fake_pod *p = fake_pod_find(uid);
     char path[PATH_MAX];
+    const int rc = p ? kill_pod(p) : 0;
     (void)self;
-    if (p) {
-        kill_pod(p);
+    if (p && rc == 0) {
         EACH_CONTAINER (c)
             if (c->pod == p)
                 *c = (struct fake_container){0};
@@ -136,7 +141,7 @@ static void pod_remove(void *self, const char *uid, runtime_done_fn *done, void 
         STR_MUST_FORMAT(path, sizeof path, POD_FILES "/%s", uid);
         fake_call(TABLE_REMOVE_TREE, (struct table_request){.path = path});
     }
-    fake_respond(done, ctx, 0);
+    fake_respond(done, ctx, rc);
 }
 
 static void pod_file(void *self, const char *uid, const char *name, struct str content,
@@ -170,10 +175,13 @@ static void read_spec(struct fake_container *c, struct str text)
                                        .exit_ms = argument(args, "exit", is_probe ? PROBE_MS : 0),
                                        .stop_ms = argument(args, "stop", DEFAULT_STOP_MS),
                                        .failure = is_probe ? table()->probe_failure : NULL};
+    c->pod->volume[0] = '\0';
     for (const struct json *m = json_first(json_get(spec, "mounts")); m; m = m->next) {
         struct str rest = json_path_str(m, "source"), kind;
-        if (str_split(&rest, ':', &kind) && str_is(kind, "existing"))
-            STR_MUST_COPY(c->pod->volume, sizeof c->pod->volume, rest);
+        if (!str_split(&rest, ':', &kind) || !str_is(kind, "existing"))
+            continue;
+        memcpy(c->pod->other_volume, c->pod->volume, sizeof c->pod->volume);
+        STR_MUST_COPY(c->pod->volume, sizeof c->pod->volume, rest);
     }
 }
 

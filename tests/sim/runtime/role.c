@@ -43,6 +43,7 @@ int runtime_role_run(struct role_env *env, struct err *err)
     r = (struct fake_runtime){.loop = env->loop, .data_dir = env->start.data_dir};
     fake_pods_init(&r);
     fake_storage_init(&r);
+    fake_replica_init(&r);
     fake_network_init(&r);
     int rc = runtime_serve_new(env->loop, (struct runtime){&r.ops, &r}, &serve);
     ASSERT(rc == 0);

@@ -35,28 +35,50 @@ bool fake_disk_is_full(const struct fake_runtime *r)
 }
 
 /* -1 until the first volume is created. */
-static int open_volumes(const struct fake_runtime *r)
+static int open_volumes(const char *directory)
 {
-    char path[PATH_MAX];
     struct err ignored = {0};
     int fd;
-    STR_MUST_FORMAT(path, sizeof path, "%s/volumes", r->data_dir);
-    return file_open_dir(FILE_HERE, path, &fd, &ignored) < 0 ? -1 : fd;
+    return file_open_dir(FILE_HERE, directory, &fd, &ignored) < 0 ? -1 : fd;
+}
+
+static int open_parent(const char *volume)
+{
+    char directory[PATH_MAX];
+    STR_MUST_COPY(directory, sizeof directory,
+                  str_make(volume, (size_t)(strrchr(volume, '/') - volume)));
+    return open_volumes(directory);
+}
+
+static bool is_absent(const char *path)
+{
+    return fake_replica_files(path).rc == -E_NOT_FOUND;
+}
+
+int fake_undelete(const char *directory, const char *name, struct err *err)
+{
+    CLEANUP_FD const int dir_fd = open_volumes(directory);
+    if (dir_fd < 0 || file_exists(dir_fd, name))
+        return 0;
+    return deleted_volume_restore(dir_fd, name, err);
 }
 
 static int open_local_volume(const struct fake_runtime *r, const struct runtime_volume *v)
 {
     char path[PATH_MAX];
-    CLEANUP_FD const int dir_fd = open_volumes(r);
+    CLEANUP_FD const int dir_fd = open_parent(v->path);
     struct err err = {0};
     const int rc = dir_fd < 0 ? 0 : deleted_volume_restore(dir_fd, strrchr(v->path, '/') + 1, &err);
-    if (v->encryption && !fake_call(TABLE_GET, (struct table_request){0})->key_is_open)
+    const bool is_replicated = is_replicated_path(v->path);
+    if (is_absent(v->path))
+        return -E_NOT_FOUND;
+    if (v->encryption && !is_replicated && !fake_call(TABLE_GET, (struct table_request){0})->key_is_open)
         return -E_PERM;
     if (file_exists(FILE_HERE, v->path))
         return 0;
     if (rc < 0)
         return rc;
-    if (!v->make || fake_disk_is_full(r))
+    if (!v->make || (!is_replicated && fake_disk_is_full(r)))
         return v->make ? -E_NO_SPACE : -E_NOT_FOUND;
     STR_MUST_FORMAT(path, sizeof path, "%s/%s", v->path,
                     v->encryption ? ENCRYPTED_MARK : "created");
@@ -79,18 +101,24 @@ static int write_files(const struct runtime_volume *v)
 
 static void volume_set(void *self, const struct runtime_volume *v, runtime_done_fn *done, void *ctx)
 {
-    fake_respond(done, ctx,
-                 v->kind == RUNTIME_VOLUME_PATH ? open_local_volume(self, v) : write_files(v));
+    const int rc = v->kind == RUNTIME_VOLUME_PATH ? open_local_volume(self, v) : write_files(v);
+    if (rc == 0 && v->kind == RUNTIME_VOLUME_PATH)
+        fake_respond_synced(self, v->path, (struct fake_response){.done = done, .ctx = ctx});
+    else
+        fake_respond(done, ctx, rc);
 }
 
 static void volume_remove(void *self, const char *name, runtime_done_fn *done, void *ctx)
 {
     const struct fake_runtime *r = self;
     char path[PATH_MAX];
-    CLEANUP_FD const int dir_fd = open_volumes(r);
     struct err err = {0};
-    STR_MUST_FORMAT(path, sizeof path, "%s/volumes/%s", r->data_dir, name);
-    const int rc = dir_fd < 0 ? 0 : replaced_volume_forget(dir_fd, name, &err);
+    if (name[0] == '/')
+        STR_MUST_COPY(path, sizeof path, str_of(name));
+    else
+        STR_MUST_FORMAT(path, sizeof path, "%s/volumes/%s", r->data_dir, name);
+    CLEANUP_FD const int dir_fd = open_parent(path);
+    const int rc = dir_fd < 0 ? 0 : replaced_volume_forget(dir_fd, strrchr(path, '/') + 1, &err);
     if (rc == 0)
         fake_call(TABLE_REMOVE_TREE, (struct table_request){.path = path});
     fake_respond(done, ctx, rc);
@@ -107,7 +135,8 @@ static void measure_deleted(void *ctx, int dir_fd, const char *entry, int64_t re
 static void deleted_volume(void *self, enum deleted_volume_action action, const char *path,
                            struct str record, runtime_streams_fn *done, void *ctx)
 {
-    CLEANUP_FD const int dir_fd = open_volumes(self);
+    CLEANUP_FD const int dir_fd =
+        action == DELETED_VOLUME_LIST ? open_volumes(path) : open_parent(path);
     CLEANUP_BUF struct buf fields;
     struct err err = {0};
     const struct deleted_volume_call call = {.action = action,
@@ -129,7 +158,9 @@ static void deleted_volume(void *self, enum deleted_volume_action action, const 
     if (rc < 0)
         done(ctx, &(struct runtime_result){rc, err.text}, NULL);
     else
-        fake_respond_fd(done, ctx, fake_file(buf_str(&fields)));
+        fake_respond_synced(
+            self, path,
+            (struct fake_response){.streams = done, .fd = fake_file(buf_str(&fields)), .ctx = ctx});
 }
 
 /* A container's write is atomic here, so no pod is frozen. */
@@ -137,8 +168,14 @@ static int copy_volume(const struct fake_runtime *r, const struct volume_copy_ca
 {
     const char *source = call->sources[i];
     char copy[PATH_MAX];
-    STR_MUST_FORMAT(copy, sizeof copy, "%s" VOLUME_COPY_INFIX "%s",
-                    call->clone[0] ? call->clone : source, call->id);
+    if (call->clone[0] || !(call->elsewhere >> i & 1))
+        STR_MUST_FORMAT(copy, sizeof copy, "%s" VOLUME_COPY_INFIX "%s",
+                        call->clone[0] ? call->clone : source, call->id);
+    else
+        STR_MUST_FORMAT(copy, sizeof copy, "%s%s" VOLUME_COPY_INFIX "%s", call->directory,
+                        strrchr(source, '/'), call->id);
+    if (is_absent(copy) || (call->action != VOLUME_COPY_FINISH && is_absent(source)))
+        return -E_NOT_FOUND;
     if (call->action != VOLUME_COPY_PREPARE && !file_exists(FILE_HERE, copy))
         return -E_NOT_FOUND;
     if (call->action == VOLUME_COPY_FINISH) {
@@ -168,7 +205,10 @@ static void volume_copy(void *self, const struct volume_copy_call *call, runtime
     }
     for (size_t i = 0; rc == 0 && call->sources[i]; i++)
         rc = copy_volume(self, call, i);
-    fake_respond(done, ctx, rc);
+    if (rc == 0)
+        fake_respond_synced(self, call->clone, (struct fake_response){.done = done, .ctx = ctx});
+    else
+        fake_respond(done, ctx, rc);
 }
 
 static void volume_open(void *self, const char *name, runtime_streams_fn *done, void *ctx)
@@ -187,8 +227,12 @@ static void volume_open(void *self, const char *name, runtime_streams_fn *done, 
 
 static void volume_room(void *self, const char *path, runtime_room_fn *done, void *ctx)
 {
-    const struct runtime_room room = measure(self);
-    (void)path;
+    const struct replica_files files = fake_replica_files(path);
+    struct runtime_room room = measure(self);
+    if (files.size_bytes) {
+        room.size_bytes = files.size_bytes;
+        room.free_bytes = room.available_bytes = files.size_bytes - files.used_bytes;
+    }
     done(ctx, &success, &room);
 }
 
@@ -205,11 +249,10 @@ static void volume_dir(void *self, const struct volume_dir_call *call, runtime_s
 static void disk_space(void *self, const struct disk_space_request *request,
                        runtime_disk_space_fn *done, void *ctx)
 {
-    CLEANUP_FD const int dir_fd = open_volumes(self);
+    CLEANUP_FD const int dir_fd = open_volumes(request->directory);
     struct disk_space space = {.available_bytes = measure(self).available_bytes, .host = {-1, -1}};
     const int rc = dir_fd < 0 ? 0 : deleted_volumes_count(dir_fd, &space);
     ASSERT(rc == 0);
-    (void)request;
     done(ctx, &success, &space);
 }
 

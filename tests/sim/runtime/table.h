@@ -6,9 +6,10 @@
 #ifndef TESTS_SIM_RUNTIME_TABLE_H
 #define TESTS_SIM_RUNTIME_TABLE_H
 
+#include "lib/port/replica.h"
 #include "lib/port/runtime.h"
 
-enum { TABLE_PODS = 96, TABLE_CONTAINERS = 256, TABLE_TEXT = 128 };
+enum { TABLE_PODS = 96, TABLE_CONTAINERS = 256, TABLE_TEXT = 128, TABLE_PATH = 192 };
 
 /* Has the files of configMap, secret, projected and downwardAPI volumes, as UID/VOLUME/PATH. */
 #define POD_FILES "/run/pods"
@@ -18,7 +19,8 @@ enum { TABLE_PODS = 96, TABLE_CONTAINERS = 256, TABLE_TEXT = 128 };
 struct fake_pod {
     char uid[TABLE_TEXT]; /* "": unused */
     char namespace[TABLE_TEXT], name[TABLE_TEXT];
-    char volume[TABLE_TEXT]; /* the directory of its local volume, or "" */
+    char volume[TABLE_PATH];       /* the directory of its last local volume, or "" */
+    char other_volume[TABLE_PATH]; /* of the one before that */
     struct net_addr addrs[RUNTIME_MAX_ADDRS];
     size_t addr_count;
     struct runtime_usage usage; /* as a scenario has set it */
@@ -42,6 +44,7 @@ struct fake_container {
     struct runtime_exit exit;
     int64_t ready_ns, exit_ns; /* in simulated time */
     bool stopping;             /* it has received a signal */
+    unsigned hung;             /* it waits for these volumes of its pod, so it cannot exit */
     bool unreported;           /* it has exited, and the role has sent no event yet */
 };
 
@@ -60,6 +63,27 @@ struct pod_table {
     struct fake_container containers[TABLE_CONTAINERS];
 };
 
+/* One call of `replica`. The simulator performs its next part. */
+struct replica_operation {
+    struct replica_call call;
+    bool begun;
+    unsigned part;
+    int64_t delay_ms; /* until the next part; 0: it has ended */
+    struct err err;
+    struct str out;
+};
+
+/* The file system of a replicated volume. */
+struct replica_files {
+    int rc; /* 0: all its changes are durable; -E_AGAIN: not yet; -E_NOT_FOUND: it is not mounted */
+    int64_t size_bytes, used_bytes;
+};
+
+static inline bool is_replicated_path(const char *path)
+{
+    return strstr(path, "/" REPLICA_MOUNTS "/");
+}
+
 struct table_request {
     struct fake_container *container;
     int signal;
@@ -67,6 +91,8 @@ struct table_request {
     const char *const *kept;
     struct str content;
     enum deleted_volume_action action;
+    struct replica_operation *replica;
+    struct replica_files *files;
 };
 
 /* Operations of world_call, with a struct table_request. Each returns the current table. */
@@ -80,6 +106,8 @@ enum table_call {
     TABLE_REPLACE_VOLUME, /* only announces it. `content` is the request */
     TABLE_COPY_FILES,     /* from the directory `source` into `path` */
     TABLE_SWEEP_COPIES,   /* in `path`, except those with the IDs in `kept` */
+    TABLE_REPLICA,        /* these two need tests/sim/cluster/replicas.h */
+    TABLE_REPLICA_FILES,  /* of the volume that has `path` */
 };
 
 #endif

@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "kernel.h"
+#include "lib/base/field.h"
 
 enum { FIRST_PID = 100 };
 
@@ -98,6 +99,48 @@ const char *const *world_list(int machine, const char *path)
     return names;
 }
 
+enum { PACKED_NAME = 1, PACKED_FILE, PACKED_DIRECTORY, PACKED_END };
+
+static void pack(const struct inode *dir, struct buf *out)
+{
+    for (const struct dir_entry *e = dir->entries; e < dir->entries + dir->entry_count; e++) {
+        field_put_cstr(out, PACKED_NAME, e->name);
+        if (S_ISDIR(e->inode->mode)) {
+            field_put_cstr(out, PACKED_DIRECTORY, "");
+            pack(e->inode, out);
+            field_put_cstr(out, PACKED_END, "");
+        } else {
+            field_put(out, PACKED_FILE, str_make(inode_bytes(e->inode), e->inode->now.size));
+        }
+    }
+}
+
+void world_pack(int machine, const char *path, struct buf *out)
+{
+    pack(find(machine, path), out);
+}
+
+void world_unpack(int machine, const char *path, struct str packed)
+{
+    struct inode *dir = parent_of(machine, sim_text("%s/", path), true);
+    struct str name = {0}, bytes;
+    uint8_t tag;
+    for (size_t at = 0; field_next(packed, &at, &tag, &bytes) > 0;) {
+        struct inode *inode;
+        if (tag == PACKED_NAME) {
+            name = bytes;
+        } else if (tag == PACKED_FILE) {
+            inode_link(dir, name, inode = inode_new(dir->fs, S_IFREG | 0600));
+            inode_write(inode, 0, bytes.p, bytes.n);
+        } else if (tag == PACKED_DIRECTORY) {
+            inode_link(dir, name, inode = inode_new(dir->fs, S_IFDIR | 0755));
+            dir = inode;
+        } else {
+            dir = dir->parent;
+        }
+    }
+}
+
 /* ---- the LAN ---- */
 
 struct net_addr world_address(int machine, uint16_t port)
@@ -180,6 +223,17 @@ void world_disk_full(int machine, bool full)
 {
     struct machine *m = &kernel.machines[machine];
     m->capacity_bytes = full ? sim_fs_used_bytes(&m->disk) : DISK_BYTES;
+}
+
+bool world_is_disk_full(int machine)
+{
+    return kernel.machines[machine].capacity_bytes != DISK_BYTES;
+}
+
+bool world_reaches(int from, int to)
+{
+    const struct machine *a = &kernel.machines[from], *b = &kernel.machines[to];
+    return a->on && b->on && !a->stalled && !b->stalled && a->cut_since_ns[to] == NEVER;
 }
 
 void world_use_inodes(int machine, uint64_t count)

@@ -10,6 +10,7 @@
 #ifndef TESTS_SIM_WORLD_WORLD_H
 #define TESTS_SIM_WORLD_WORLD_H
 
+#include "lib/base/buf.h"
 #include "lib/port/net.h"
 #include "simulation.h"
 
@@ -78,6 +79,9 @@ struct str world_read(int machine, const char *path); /* terminated; {NULL, 0}: 
 void world_write(int machine, const char *path, struct str content); /* creates its directories */
 void world_remove(int machine, const char *path);                    /* with all below it */
 const char *const *world_list(int machine, const char *path);        /* sorted names, then NULL */
+/* All that is below a directory, as one string; and the same in a new directory. */
+void world_pack(int machine, const char *path, struct buf *out);
+void world_unpack(int machine, const char *path, struct str packed);
 
 /* ---- the LAN ---- */
 
@@ -107,6 +111,8 @@ void world_packet_loss(unsigned percent);           /* of TCP, between any two m
 void world_latency(int64_t one_way_ns);             /* added to TCP between any two machines */
 void world_cut(int from, int to, bool cut);         /* one direction */
 void world_disk_full(int machine, bool full);       /* another program takes all that is free now */
+bool world_is_disk_full(int machine);
+bool world_reaches(int from, int to); /* both are on and not stalled, and that direction is not cut */
 void world_use_inodes(int machine, uint64_t count); /* in all; files use none */
 void world_disk_delay(int machine, int64_t sync_ns);   /* added to each sync */
 void world_fail_sync(int machine, unsigned nth);       /* of a file, from now, with EIO; 0: none */

@@ -25,7 +25,7 @@ const struct pod_table *containers_table(int machine)
     struct pod_table *t = &tables[machine];
     t->now_ns = sim.now_ns;
     for (struct fake_container *c = t->containers; c < t->containers + TABLE_CONTAINERS; c++)
-        if (c->state == RUNTIME_RUNNING && !is_running(c)) {
+        if (c->state == RUNTIME_RUNNING && !is_running(c) && !(c->hung && c->pod->alive)) {
             c->state = RUNTIME_EXITED;
             c->exit.finished_ns = world_realtime_ns(machine) - (sim.now_ns - c->exit_ns);
             c->unreported = true;
@@ -100,6 +100,8 @@ long containers_call(int machine, int operation, void *argument)
     const struct table_request *r = argument;
     switch ((enum table_call)operation) {
     case TABLE_GET:
+    case TABLE_REPLICA:
+    case TABLE_REPLICA_FILES:
         break;
     case TABLE_START:
         start(machine, r->container);
