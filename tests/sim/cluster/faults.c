@@ -5,6 +5,7 @@
 
 #include "tests/sim/cluster/machines.h"
 #include "tests/sim/cluster/pods.h"
+#include "tests/sim/cluster/replicas.h"
 #include "tests/sim/cluster/round.h"
 
 enum { MAX_DELAY_S = 30, MAX_LOG_LINES = 32, NOTICE_S = 120 };
@@ -155,6 +156,16 @@ void fault_full_disk(void)
     world_disk_full(m->id, true);
     last_a_while();
     world_disk_full(m->id, false);
+}
+
+void fault_broken_disk(void)
+{
+    const struct machine *m = await_moment();
+    for (int i = 0; i < MACHINES && !replicas_are_used(m->id); i++)
+        m = draw_node();
+    replicas_break_disk(m->id, true);
+    last_a_while();
+    replicas_break_disk(m->id, false);
 }
 
 void fault_clock_step(void)

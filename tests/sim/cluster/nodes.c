@@ -56,12 +56,17 @@ static void drain(const struct machine *m)
     UNTIL(cordon(m, true) ?: evict_all(m));
 }
 
-void nodes_drain(void)
+void nodes_drain_locked(const struct machine *m)
 {
-    struct machine *m = claim(false);
     drain(m);
     owner_pause(10000);
     UNTIL(cordon(m, false));
+}
+
+void nodes_drain(void)
+{
+    struct machine *m = claim(false);
+    nodes_drain_locked(m);
     m->busy = false;
 }
 
@@ -191,8 +196,7 @@ static struct response query(const struct machine *m)
         &(struct client_request){.method = "GET", .path = CORE_API, .timeout_ms = 40000});
 }
 
-/* Runs the command that the survivor's error names. */
-static const char *recover(const struct machine *survivor)
+const char *nodes_recover(const struct machine *survivor)
 {
     const struct response r = query(survivor);
     const char *path = r.status == 503 ? strstr(r.message, MACHINE_API) : NULL;
@@ -221,7 +225,7 @@ void nodes_recover_quorum(void)
     for (size_t i = 0; i < count; i++)
         lose(lost[i]);
     task_sleep(2 * SECOND);
-    UNTIL(recover(survivor));
+    UNTIL(nodes_recover(survivor));
     for (size_t i = 0; i < count; i++) {
         world_cut(lost[i]->id, WORKSTATION, false);
         delete_object(machine_node_path(lost[i]));

@@ -20,4 +20,9 @@ void nodes_restart(void); /* each service in turn, as in an upgrade of Linux hos
 void nodes_reinstall(void);
 void nodes_reset(void); /* and join again; a second owner requests another reset at once */
 
+struct machine;
+void nodes_drain_locked(const struct machine *m); /* and uncordons it; the caller has set `busy` */
+/* Runs the command that the survivor's error names. */
+const char *nodes_recover(const struct machine *survivor);
+
 #endif

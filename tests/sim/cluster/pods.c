@@ -4,6 +4,7 @@
 #include "lib/codec/condition.h"
 #include "tests/sim/cluster/machines.h"
 #include "tests/sim/cluster/replicas.h"
+#include "tests/sim/cluster/replicated.h"
 #include "tests/sim/cluster/volumes.h"
 #include "tests/sim/cluster/workloads.h"
 
@@ -42,7 +43,8 @@ static void starting(int machine, const struct fake_container *started)
     const struct fake_pod *p = started->pod;
     EACH_MACHINE (m)
         EACH_CONTAINER (c, m->id)
-            if (cstr_eq(c->pod->namespace, p->namespace) && cstr_eq(c->pod->name, p->name))
+            if (cstr_eq(c->pod->namespace, p->namespace) && cstr_eq(c->pod->name, p->name) &&
+                !replicated_may_linger(m->id, p->name))
                 sim_fail("two pods run as %s/%s: %s on node%d and %s on node%d", p->namespace,
                          p->name, c->pod->uid, m->id + 1, p->uid, machine + 1);
     replicas_check_start(machine, started);
@@ -103,7 +105,8 @@ const char *pods_check_objects(void)
         EACH_CONTAINER (c, m->id) {
             const bool ran_throughout = c->ready_ns - c->program.ready_ms * MS < since_ns;
             const bool is_probe = cstr_eq(c->pod->namespace, "kube-node-lease");
-            if (ran_throughout && !is_probe && !find_object(pods, c->pod->uid))
+            if (ran_throughout && !is_probe && !find_object(pods, c->pod->uid) &&
+                !replicated_may_linger(m->id, c->pod->name))
                 sim_fail("the pod %s/%s (%s) runs on %s, but has no object", c->pod->namespace,
                          c->pod->name, c->pod->uid, m->name);
         }

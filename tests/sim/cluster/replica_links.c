@@ -42,8 +42,8 @@ static struct replica_copy *find_listener(const struct replica_copy *c)
 {
     EACH_COPY (other)
         if (other->machine != c->machine && other->model.device.link == DRBD_CONNECTING &&
-            net_addr_eq(&other->address, &c->peer_address) &&
-            net_addr_eq(&other->peer_address, &c->address) && reach_each_other(c, other))
+            other->port == c->port && net_addr_same_ip(&other->address, &c->peer_address) &&
+            net_addr_same_ip(&other->peer_address, &c->address) && reach_each_other(c, other))
             return other;
     return NULL;
 }

@@ -88,6 +88,30 @@ int64_t replicas_device_bytes(int machine, const char *name)
     return c ? (int64_t)c->model.copy.size_mib << 20 : 0;
 }
 
+int64_t replicas_mounted_bytes(const char *name)
+{
+    EACH_COPY (c)
+        if (c->mount && cstr_eq(c->volume->name, name))
+            return c->mounted_bytes;
+    return 0;
+}
+
+bool replicas_is_kept(const char *name)
+{
+    EACH_MACHINE (m)
+        if (find_copy(m->id, sim_text("%s" DELETED_VOLUME_SUFFIX, name)))
+            return true;
+    return false;
+}
+
+bool replicas_have_lost_copy(void)
+{
+    EACH_COPY (c)
+        if (c->volume->has_lost_copy)
+            return true;
+    return false;
+}
+
 bool replicas_is_whole(int machine, const char *name)
 {
     const struct replica_copy *c = find_copy(machine, name);
@@ -182,6 +206,8 @@ static int inspect(int machine, struct replica_operation *o)
     buf_init(&fields, MAX_TEXT_BYTES);
     if (broken[machine])
         return fail_disk(o);
+    if (device && !cstr_eq(device->volume->name, o->call.name))
+        return err_set(&o->err, E_EXISTS, "the device is that of %s", device->volume->name);
     if (state.p)
         field_put(&fields, REPLICA_FIELD_STATE, state);
     field_put(&fields, REPLICA_FIELD_STATUS, status_text(machine));

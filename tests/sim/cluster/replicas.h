@@ -30,6 +30,7 @@ struct replica_volume {
     bool has_lost_copy;       /* to a wiped disk, since its copies were last in sync */
 
     /* Set by the owner. */
+    int64_t waiting_ns; /* since when it has been seen to wait; or 0 */
     bool deletable;
     unsigned promotable; /* a bit for each machine */
     int64_t used_bytes;  /* of its file system */
@@ -38,6 +39,9 @@ struct replica_volume {
 struct replica_volume *replicas_volume(const char *name); /* NULL: it has never had a copy */
 struct drbd_status replicas_status(int machine, const char *name);
 int64_t replicas_device_bytes(int machine, const char *name); /* 0: it has no copy there */
+int64_t replicas_mounted_bytes(const char *name);              /* of its file system; or 0 */
+bool replicas_is_kept(const char *name);                      /* as a deleted volume, anywhere */
+bool replicas_have_lost_copy(void);                           /* any volume */
 /* Whether it has a consistent copy there; and whether that has all acknowledged writes. */
 bool replicas_is_whole(int machine, const char *name);
 bool replicas_is_current(int machine, const char *name);

@@ -12,6 +12,7 @@
 #include "tests/sim/cluster/nodes.h"
 #include "tests/sim/cluster/pods.h"
 #include "tests/sim/cluster/power.h"
+#include "tests/sim/cluster/replicated.h"
 #include "tests/sim/cluster/upgrade.h"
 #include "tests/sim/cluster/volume_operations.h"
 #include "tests/sim/cluster/volumes.h"
@@ -61,12 +62,18 @@ static const struct action operation_rows[] = {
     {"reboot", power_reboot},
     {"shutdown", power_shut_down_each},
     {"shutdown-all", power_shut_down_cluster},
+    {"move", replicated_move},
+    {"expand", replicated_expand},
+    {"promote", replicated_promote_survivor},
+    {"convert", replicated_convert},
+    {"replicated-restore", replicated_restore},
+    {"replicated-undelete", replicated_undelete},
 };
 
 static const struct action fault_rows[] = {
     {"kill", fault_kill},           {"power", fault_power_cut}, {"stall", fault_stall},
     {"partition", fault_partition}, {"full", fault_full_disk},  {"clock", fault_clock_step},
-    {"off", fault_node_off},
+    {"off", fault_node_off}, {"disk", fault_broken_disk},
 };
 
 const struct action_table operations = {operation_rows, COUNT(operation_rows)};
@@ -80,7 +87,7 @@ static const char *is_healthy(void)
 static const char *(*const conditions[])(void) = {
     machines_converged,  volumes_start_empty, configuration_converged, pods_converged,
     workloads_converged, volumes_converged,   writes_converged,        credentials_converged,
-    is_healthy,          backups_converged,   upgrade_converged,
+    is_healthy,          backups_converged,   upgrade_converged, replicated_converged,
 };
 
 /* All must hold in one pass. The one that has failed is tried first, which saves requests. */
@@ -114,6 +121,7 @@ void round_create_cluster(const char *program)
     nodes_add(true);
     nodes_add(false);
     workloads_create();
+    replicated_create();
     credentials_create();
     writes_start();
     UNTIL(workloads_converged());

@@ -1,8 +1,10 @@
 /* See volume_operations.h. */
 #include "tests/sim/cluster/volume_operations.h"
 
+#include "kube/volume/replicated.h"
 #include "tests/sim/cluster/backups.h"
 #include "tests/sim/cluster/machines.h"
+#include "tests/sim/cluster/replicas.h"
 #include "tests/sim/cluster/restic.h"
 #include "tests/sim/cluster/volumes.h"
 #include "tests/sim/cluster/workloads.h"
@@ -93,9 +95,9 @@ static const char *restore(const char *pod, const char *claim)
     return reason ?: sim_text("the restore of %s has not succeeded: %s", claim, message);
 }
 
-void volume_restore(void)
+void volume_restore_of(const char *pod)
 {
-    const char *pod = draw_pod(), *claim = sim_text(CLAIM_TEMPLATE "-%s", pod);
+    const char *claim = sim_text(CLAIM_TEMPLATE "-%s", pod);
     const char *path = sim_text(RESTORES "%s", claim);
     static bool restoring; /* a lock: the ledger allows one restore at a time */
     owner_lock(&restoring);
@@ -104,6 +106,11 @@ void volume_restore(void)
     UNTIL(restore(pod, claim));
     volumes_allow_restore(NULL, NULL);
     restoring = false;
+}
+
+void volume_restore(void)
+{
+    volume_restore_of(draw_pod());
 }
 
 /* ---- clones ---- */
@@ -116,28 +123,40 @@ static const char *is_bound(const char *path, const struct json **ret_claim)
                : sim_text("%s is not bound", path);
 }
 
-void volume_clone(void)
+void volume_clone_into(const char *class)
 {
     const char *pod = draw_pod(), *name = owner_new_name("clone");
     const char *path = sim_text(CLAIMS "%s", name);
     const char *yaml =
         sim_text("apiVersion: v1\nkind: PersistentVolumeClaim\nmetadata: {name: %s}\n"
                  "spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 8Mi}},\n"
-                 "  dataSource: {kind: PersistentVolumeClaim, name: " CLAIM_TEMPLATE "-%s}}",
-                 name, pod);
+                 "  dataSource: {kind: PersistentVolumeClaim, name: " CLAIM_TEMPLATE "-%s},\n"
+                 "  storageClassName: %s}",
+                 name, pod, class);
     const struct volume *source = volumes_find("default", pod);
     const struct volume before = source ? *source : (struct volume){0};
     const struct json *claim;
     UNTIL(volumes_start_empty() ?: owner_apply(path, yaml) ?: is_bound(path, &claim));
-    if (source && !source->given_up) {
-        const char *rows =
-            volumes_read_rows(source->machine, sim_text(DATA_DIR "/volumes/%s",
-                                                        json_path_cstr(claim, "spec.volumeName")));
+    const char *volume = json_path_cstr(claim, "spec.volumeName");
+    const char *directory = sim_text(DATA_DIR "/volumes/%s", volume);
+    struct replica_volume *replicated = replicas_volume(volume);
+    if (replicated) {
+        replicated->deletable = true;
+        directory = replicated_path(&sim.arena, str_of(volume), STR(DATA_DIR "/volumes"));
+    }
+    if (source && !source->given_up &&
+        (!replicated || replicas_is_mounted(source->machine, directory))) {
+        const char *rows = volumes_read_rows(source->machine, directory);
         volumes_check_copy(source->machine, source->name, rows);
         if (source->restore == before.restore && strlen(rows) < strlen(before.rows))
             sim_fail("the clone %s lacks rows that were written before it was requested", name);
     }
     UNTIL(owner_delete(path));
+}
+
+void volume_clone(void)
+{
+    volume_clone_into("local");
 }
 
 /* ---- deleted volumes ---- */

@@ -9,4 +9,7 @@ void volume_restore(void);
 void volume_clone(void);
 void volume_undelete(void);
 
+void volume_restore_of(const char *pod);
+void volume_clone_into(const char *class);
+
 #endif

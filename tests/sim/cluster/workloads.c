@@ -5,6 +5,7 @@
 #include "lib/codec/condition.h"
 #include "lib/codec/json_format.h"
 #include "tests/sim/cluster/owner.h"
+#include "tests/sim/cluster/replicated.h"
 #include "tests/sim/cluster/volumes.h"
 
 #define CACHE APPS_API "/statefulsets/cache"
@@ -35,6 +36,11 @@ static const struct workload workloads[] = {
 };
 static const struct workload shop = {
     "StatefulSet", "shop", "db", 1, "args: [stop=20000], " MOUNT, "", CLAIM};
+
+static const struct workload orders = {
+    "StatefulSet", "default", "orders", 1, "args: [stop=2000], " MOUNT, "",
+    "volumeClaimTemplates: [{metadata: {name: " CLAIM_TEMPLATE "}, spec: {storageClassName: "
+    REPLICATED_CLASS ", accessModes: [ReadWriteOncePod], resources: {requests: {storage: 64Mi}}}}]"};
 
 static const struct workload vault = {
     "StatefulSet",
@@ -86,6 +92,11 @@ void workloads_create(void)
                       "apiVersion: v1\nkind: Service\nmetadata: {name: web}\n"
                       "spec: {selector: {app: web}, ports: [{port: 80}]}"));
     UNTIL(apply_namespace("writes"));
+}
+
+void workloads_create_orders(void)
+{
+    create(&orders);
 }
 
 void workloads_create_shop(void)

@@ -5,6 +5,7 @@
  *   default/db     a StatefulSet with local volumes
  *   default/cache  the same, but scaling it down deletes volumes
  *   default/vault  a StatefulSet with an encrypted volume, which only an operation creates
+ *   default/orders a StatefulSet with a replicated volume (replicated.h)
  *   tools/wiki     a StatefulSet without volumes, which leaves a failed node at once
  *   shop/db        a StatefulSet with a volume, in a namespace that the oldest backup lacks
  */
@@ -17,7 +18,8 @@
 
 enum { DB_REPLICAS = 4, WEB_REPLICAS = 3, WEB_MIN_AVAILABLE = 2 };
 
-void workloads_create(void); /* all but shop/db and the vault */
+void workloads_create(void); /* all but shop/db, the orders and the vault */
+void workloads_create_orders(void);
 void workloads_create_shop(void);
 const char *workloads_run_vault(void); /* creates it if need be */
 void workloads_start_job(void);

@@ -42,6 +42,7 @@ static const struct scenario *const tables[] = {
     encryption_scenarios,
     power_scenarios,
     node_failure_scenarios,
+    replicated_failure_scenarios, replicated_operation_scenarios,
 };
 
 #define EACH_SCENARIO(s)                                   \

@@ -1,0 +1,481 @@
+/* What an owner does with replicated volumes. See docs/storage/replicated-volumes.md. */
+#include <stdlib.h>
+
+#include "kube/volume/replicated.h"
+#include "lib/codec/json_format.h"
+#include "tests/sim/cluster/nodes.h"
+#include "tests/sim/cluster/pods.h"
+#include "tests/sim/cluster/replicated.h"
+#include "tests/sim/cluster/restic.h"
+#include "tests/sim/cluster/volumes.h"
+#include "tests/sim/cluster/workloads.h"
+#include "tests/sim/scenarios/replicating.h"
+#include "tests/sim/scenarios/upgrading.h"
+
+#define BACKUP_FILE "/tmp/cluster.backup"
+#define PASSPHRASE  "backup: {passphrase: correct horse battery}\n"
+#define GIB         (1LL << 30)
+
+static const char *file_of(const struct app *app, const char *name)
+{
+    return sim_text("%s/%s",
+                    replicated_path(&sim.arena, str_of(app->volume->name), STR(DATA_DIR "/volumes")),
+                    name);
+}
+
+static const char *has_file(const struct app *app, const char *name, const char *content)
+{
+    return equals(world_read(app->volume->writer, file_of(app, name)).p ?: "", content);
+}
+
+static const char *has_no_copy(const struct machine *m, const char *name)
+{
+    for (const char *const *entry = world_list(m->id, DATA_DIR "/volumes"); *entry; entry++)
+        if (strstr(*entry, name))
+            return sim_text("%s has %s", m->name, *entry);
+    return unless(!replicas_are_used(m->id), "%s has a device", m->name);
+}
+
+static void scale(const struct app *app, int replicas)
+{
+    EXPECT(owner_patch(app_path(app), replicas ? "{\"spec\":{\"replicas\":1}}"
+                                               : "{\"spec\":{\"replicas\":0}}"));
+}
+
+/* ---- provisioning ---- */
+
+static void provisioning(void)
+{
+    struct app app = {.primary = WORKER, .secondary = NODE2};
+    cordon(NODE1, true);
+    cordon(NODE3, true);
+    const int64_t since_ns = sim.now_ns;
+    app_create(&app);
+    app_await(&app);
+    EXPECT(has_taken(since_ns, 1, 12) ?: equals_number(app.volume->full_syncs, 0));
+    EXPECT(equals(field(app.record, "status.epoch"), "1"));
+    EXPECT(equals_number(replicas_device_bytes(NODE2->id, app.volume->name),
+                         replicated_device_bytes(GIB)));
+    EXPECT(lacks(events_of("db-0"), "Failed") ?: owner_run("health"));
+}
+
+static const char *has_one_warning(const char *pattern)
+{
+    const struct json *found = NULL;
+    unsigned count = 0;
+    JSON_EACH (event, json_get(fetch(CORE_API "/events?fieldSelector=type%3DWarning,"
+                                              "involvedObject.name%3Ddata-db-0"),
+                               "items")) {
+        found = event;
+        count++;
+    }
+    return unless(count == 1, "the claim has %u warnings: %s%s", count, events_of("data-db-0"),
+                  events_of("db-0"))
+               ?: matches(json_path_cstr(found, "message"), pattern);
+}
+
+static void too_few_nodes(void)
+{
+    struct app app = {.primary = NODE1, .secondary = NODE2};
+    app_create(&app);
+    WITHIN(10, has_one_warning("two nodes|second node|another node"));
+    THROUGHOUT(300, has_one_warning(""));
+    nodes_add(false);
+    app_await(&app);
+}
+
+static void too_little_space(void)
+{
+    struct app app = {.size = "100Gi"};
+    app_create(&app);
+    WITHIN(10, has_one_warning("room|space"));
+    THROUGHOUT(300, has_one_warning(""));
+    EACH_NODE (m)
+        EXPECT(has_no_copy(m, "pvc-"));
+}
+
+/* ---- cost ---- */
+
+static int64_t requests_for_records(void)
+{
+    int64_t count = 0;
+    EACH_MEMBER (m) {
+        struct str line, rest = world_request(owner_api(m->id), "GET", "/metrics", NULL).text;
+        while (str_split(&rest, '\n', &line)) {
+            const char *text = sim_text(STR_FMT, STR_ARG(line));
+            if (str_starts(line, STR("apiserver_request_total")) &&
+                strstr(text, "replicatedvolumes"))
+                count += atoll(strrchr(text, ' '));
+        }
+    }
+    return count;
+}
+
+static void idle(void)
+{
+    struct app app = {.primary = WORKER, .secondary = follower(NULL)};
+    app_start(&app);
+    const char *const paths[] = {app.record, app_claim_path(&app),
+                                 sim_text("/api/v1/persistentvolumes/%s", app.volume->name)};
+    const char *versions[COUNT(paths)];
+    for (size_t i = 0; i < COUNT(paths); i++)
+        versions[i] = field(paths[i], "metadata.resourceVersion");
+    const int64_t requests = requests_for_records();
+    const int lines = WORKER->log_lines;
+    task_sleep(240 * SECOND);
+    EXPECT(unless(requests, "there is no such metric"));
+    EXPECT(equals_number(requests_for_records(), requests));
+    EXPECT(equals_number(WORKER->log_lines, lines));
+    for (size_t i = 0; i < COUNT(paths); i++)
+        EXPECT(equals(field(paths[i], "metadata.resourceVersion"), versions[i]));
+}
+
+static void unused(void)
+{
+    const int64_t requests = requests_for_records();
+    machine_power_off(WORKER);
+    machine_power_on(WORKER);
+    pod_start("plain", NODE1, "", "");
+    task_sleep(60 * SECOND);
+    machine_restart_service(WORKER);
+    task_sleep(60 * SECOND);
+    EXPECT(equals_number(requests_for_records(), requests));
+}
+
+/* ---- maintenance ---- */
+
+static void drain(void)
+{
+    struct app app = {.kind = sim_chance(2) ? "Deployment" : "StatefulSet",
+                      .has_second_claim = sim_chance(2),
+                      .primary = WORKER,
+                      .secondary = follower(NULL)};
+    app_start(&app);
+    struct machine *const order[] = {app.primary, app.secondary, app.primary};
+    for (size_t i = 0; i + 1 < COUNT(order); i++) {
+        const struct json *pods = fetch(CORE_API "/pods?labelSelector=app%3Ddb");
+        const int64_t since_ns = sim.now_ns;
+        cordon(order[i], true);
+        EXPECT(workloads_evict(json_first(json_get(pods, "items"))));
+        BETWEEN(since_ns, 0, 8, app_writes_on(&app, order[i + 1]));
+        cordon(order[i], false);
+        app_expect_recovery(&app);
+    }
+    EXPECT(app_paused_for(&app, 0, 8) ?: equals_number(app.volume->full_syncs, 0));
+}
+
+static void node_deleted(void)
+{
+    struct app app = {.size = "4Gi", .primary = WORKER, .secondary = WORKER2};
+    nodes_add(false);
+    const bool is_primary = sim_chance(2);
+    app_start(&app);
+    struct machine *lost = is_primary ? WORKER : WORKER2, *left = is_primary ? WORKER2 : WORKER;
+    machine_power_off(lost);
+    task_sleep(2 * SECOND);
+    WITHIN(60, app_writes_on(&app, left) ?: app_has_phase(&app, REPLICATED_DEGRADED));
+    THROUGHOUT(400, matches(field(app.record, "spec.copies"), lost->name));
+    lost->joined = false;
+    app.volume->longest_pause_ns = 0;
+    const int64_t since_ns = sim.now_ns;
+    EXPECT(owner_delete(machine_node_path(lost)));
+    WITHIN(60, matches(health_output(""), "Problem: [^\n]*data-db-0[^\n]*(%|iB)"));
+    BETWEEN(since_ns, 128, 200, app_is_healthy(&app));
+    EXPECT(equals_number(app.volume->full_syncs, 1) ?: app_paused_for(&app, 0, 1));
+    EXPECT(unless(replicas_is_whole(lost->id, app.volume->name), "the old copy is erased"));
+    app_expect_recovery(&app);
+}
+
+static void upgrade_waits(void)
+{
+    struct app app = {.primary = WORKER, .secondary = NODE2};
+    upgrading_begin(1);
+    app_start(&app);
+    replicas_break_disk(NODE2->id, true);
+    WITHIN(10, app_has_phase(&app, REPLICATED_DEGRADED));
+    upgrading_create("next", NEW_RELEASE, ONLY_WORKERS);
+    task_sleep(STAGING_S * SECOND);
+    THROUGHOUT(300, equals(slots_version(WORKER), OLD_RELEASE) ?: app_writes_on(&app, WORKER));
+    EXPECT(matches(field(upgrading_path("next"), "status"), "data-db-0|pvc-"));
+    replicas_break_disk(NODE2->id, false);
+    WITHIN(60 + NODE_S, upgrading_is("next", "Succeeded", "", "node4=Upgraded"));
+    app_expect_recovery(&app);
+    EXPECT(app_paused_for(&app, 0, 15));
+}
+
+static void upgrade_all(void)
+{
+    struct app app = {.primary = NODE1, .secondary = NODE2};
+    upgrading_begin(1);
+    app_start(&app);
+    upgrading_create("next", NEW_RELEASE, "backup: None");
+    WITHIN(STAGING_S + 4 * NODE_S, upgrading_is("next", "Succeeded", "", ""));
+    app_expect_recovery(&app);
+    EXPECT(app_paused_for(&app, 0, 15));
+}
+
+static struct response reset(const struct machine *m)
+{
+    return owner_request("POST", sim_text(MACHINE_API "/nodemachines/%s/reset", m->name),
+                         json_format_arena(&sim.arena, "{\"nodeUID\":\"%s\",\"force\":true}",
+                                           field(machine_node_path(m), "metadata.uid")));
+}
+
+static void reset_refuses(void)
+{
+    nodes_add(false);
+    struct app app = {.primary = WORKER, .secondary = WORKER2};
+    app_start(&app);
+    WORKER2->joined = false;
+    WORKER2->disrupted = true;
+    EXPECT(owner_failure("the first reset", reset(WORKER2)));
+    const struct response second = reset(WORKER);
+    EXPECT(equals_number(second.status, 409) ?: matches(second.message, app.volume->name));
+    WITHIN(200, equals_number(app.volume->full_syncs, 1) ?: app_is_healthy(&app));
+    WORKER->joined = false;
+    WORKER->disrupted = true;
+    EXPECT(owner_failure("the second reset", reset(WORKER)));
+    WITHIN(240, equals_number(app.volume->full_syncs, 2));
+    app_expect_recovery(&app);
+}
+
+/* ---- data ---- */
+
+static void expansion(void)
+{
+    struct app app = {.primary = WORKER, .secondary = follower(NULL)};
+    app_start(&app);
+    EXPECT(owner_patch(app_claim_path(&app),
+                       "{\"spec\":{\"resources\":{\"requests\":{\"storage\":\"2Gi\"}}}}"));
+    WITHIN(20, equals(field(app_claim_path(&app), "status.capacity.storage"), "2Gi")
+                   ?: equals_number(replicas_device_bytes(app.secondary->id, app.volume->name),
+                                    replicated_device_bytes(2 * GIB)));
+    EXPECT(equals_number(replicas_mounted_bytes(app.volume->name), replicated_device_bytes(2 * GIB)));
+    app_expect_recovery(&app);
+    EXPECT(app_paused_for(&app, 0, 1) ?: equals_number(app.volume->full_syncs, 0));
+}
+
+static void restore_grows(void)
+{
+    static const char backup[] = MACHINE_API "/backups/volumes";
+    static const char restore[] = MACHINE_API "/namespaces/default/volumerestores/data-db-0";
+    struct app app = {.primary = WORKER, .secondary = follower(NULL)};
+    restic_configure(&(struct restic_options){.max_delay_ms = 1000});
+    app_start(&app);
+    const char *rows = world_read(WORKER->id, file_of(&app, "rows")).p;
+    EXPECT(owner_apply(backup,
+                       "{apiVersion: " MACHINE_VERSION ", kind: Backup, metadata: {name: volumes},"
+                       " spec: {plain: true, volumes: {namespaces: [default], path: /backups}}}"));
+    WITHIN(60, unless(restic_has_backup("volumes", "default", "data-db-0"), "%s",
+                      field(backup, "status")));
+    EXPECT(app_paused_for(&app, 0, 1));
+    scale(&app, 0);
+    WITHIN(10, owner_is_gone(pod_path("db-0")));
+    app.volume->used_bytes = GIB / 2;
+    volumes_allow_restore("data-db-0", "volumes");
+    EXPECT(owner_apply(restore, "{apiVersion: " MACHINE_VERSION ", kind: VolumeRestore,"
+                                " metadata: {name: data-db-0}, spec: {backupName: volumes}}"));
+    WITHIN(45, matches(field(restore, "status"), "Succeeded"));
+    EXPECT(equals_number(replicas_mounted_bytes(app.volume->name),
+                         replicated_device_bytes(GIB + GIB / 2)));
+    EXPECT(has_file(&app, "rows", rows));
+    scale(&app, 1);
+    app_expect_recovery(&app);
+}
+
+static void convert(void)
+{
+    EXPECT(owner_apply(CLAIMS "local",
+                       "{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: local}, spec:"
+                       " {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}"));
+    pod_start("first", WORKER, "volumeMounts: [{name: data, mountPath: /data}]",
+              "volumes: [{name: data, persistentVolumeClaim: {claimName: local}}]");
+    world_write(WORKER->id, sim_text("%s/table", container_of(WORKER, "first")->pod->volume),
+                STR("old"));
+    struct app app = {.claim_spec = "dataSource: {kind: PersistentVolumeClaim, name: local}",
+                      .primary = WORKER,
+                      .secondary = NODE2};
+    app_start(&app);
+    machine_power_off(WORKER);
+    WITHIN(60, app_writes_on(&app, NODE2));
+    EXPECT(has_file(&app, "table", "old"));
+}
+
+static const char *is_gone(const struct app *app)
+{
+    return owner_is_gone(sim_text("/api/v1/persistentvolumes/%s", app->volume->name));
+}
+
+static void delete_app(struct app *app)
+{
+    world_write(app->volume->writer, file_of(app, "table"), STR("old"));
+    app->volume->deletable = true;
+    EXPECT(owner_delete(app_path(app)) ?: owner_delete(app_claim_path(app)));
+}
+
+static void undelete(void)
+{
+    struct app app = {.primary = WORKER, .secondary = follower(NULL)};
+    app_start(&app);
+    const char *name = app.volume->name;
+    delete_app(&app);
+    WITHIN(20, is_gone(&app) ?: has_no_copy(app.secondary, name));
+    EXPECT(unless(replicas_is_kept(name), "no copy is kept"));
+    task_sleep((int64_t)sim_below(120 * SECOND));
+    EXPECT(owner_run("volume undelete data-db-0"));
+    app.volume->deletable = false;
+    app.claim_spec = sim_text("volumeName: %s", name);
+    app_create(&app);
+    WITHIN(20, app_writes_on(&app, WORKER));
+    EXPECT(has_file(&app, "table", "old"));
+    app_expect_recovery(&app);
+}
+
+static void deletion_leaves_nothing(void)
+{
+    struct app app = {.primary = WORKER, .secondary = follower(NULL)};
+    app_start(&app);
+    const bool is_off = sim_chance(2);
+    if (is_off)
+        machine_power_off(app.secondary);
+    delete_app(&app);
+    if (is_off) {
+        task_sleep(90 * SECOND);
+        machine_power_on(app.secondary);
+    }
+    WITHIN(60, is_gone(&app) ?: has_no_copy(app.secondary, app.volume->name));
+    world_skip(25LL * 3600 * SECOND);
+    task_sleep(60 * SECOND);
+    EACH_NODE (m)
+        WITHIN(90, has_no_copy(m, app.volume->name)
+                       ?: lacks(field(machine_node_path(m), "metadata"), REPLICATED_NODE_HAS_COPIES));
+    WITHIN(90, owner_is_gone(app.record)
+                   ?: owner_is_gone(sim_text("/api/v1/namespaces/" REPLICATED_SECRET_NAMESPACE
+                                             "/secrets/" REPLICATED_SECRET_PREFIX "%s",
+                                             app.volume->name)));
+}
+
+/* ---- a record that is older than a failover ---- */
+
+static void fail_over(struct app *app)
+{
+    machine_power_off(app->primary);
+    WITHIN(60, app_writes_on(app, app->secondary));
+    task_sleep(5 * SECOND);
+}
+
+static void restore_in_place(void)
+{
+    struct app app = {.primary = WORKER, .secondary = follower(NULL)};
+    app_start(&app);
+    UNTIL(owner_run("backup --plain " BACKUP_FILE));
+    fail_over(&app);
+    const bool both_off = sim_chance(2);
+    if (both_off)
+        machine_power_off(app.secondary);
+    UNTIL(owner_run("restore --in-place --yes " BACKUP_FILE));
+    machine_power_on(WORKER);
+    if (both_off) {
+        THROUGHOUT(200, app_is_paused(&app));
+        machine_power_on(app.secondary);
+    }
+    app_expect_recovery(&app);
+}
+
+static void restore_changes_nothing(void)
+{
+    struct app app = {.primary = WORKER, .secondary = follower(NULL)};
+    app_start(&app);
+    const char *id = sim_text("%s", container_of(WORKER, "db")->id);
+    UNTIL(owner_run("backup --plain " BACKUP_FILE));
+    UNTIL(owner_run("restore --in-place --yes " BACKUP_FILE));
+    task_sleep(60 * SECOND);
+    app_expect_recovery(&app);
+    EXPECT(app_paused_for(&app, 0, 1) ?: equals(container_of(WORKER, "db")->id, id));
+}
+
+static void lose(struct machine *m)
+{
+    m->joined = false;
+    machine_power_off(m);
+    machine_wipe(m);
+    machine_power_on(m);
+}
+
+static void restore_from_backup(void)
+{
+    nodes_add(false);
+    struct app app = {.primary = WORKER, .secondary = WORKER2};
+    restart_with_config(NODE1, PASSPHRASE);
+    app_start(&app);
+    UNTIL(owner_run_at(NODE1->id, "backup " BACKUP_FILE, NULL));
+    fail_over(&app);
+    machine_power_off(WORKER2);
+    EACH_MEMBER (m)
+        lose(m);
+    world_write(NODE1->id, CONFIG_FILE, STR("name: node1\n" PASSPHRASE));
+    world_write(NODE1->id, BACKUP_FILE, world_read(WORKSTATION, BACKUP_FILE));
+    world_write(NODE1->id, DATA_DIR "/empty", STR("")); /* creates the directory */
+    world_remove(NODE1->id, DATA_DIR "/empty");
+    EXPECT(equals(world_run(NODE1->id,
+                            ARGV("keelson", "restore", BACKUP_FILE, "--data", DATA_DIR, "--config",
+                                 CONFIG_FILE, "--yes"),
+                            NULL, 60)
+                      .err,
+                  ""));
+    NODE1->joined = true;
+    machine_restart_service(NODE1);
+    machine_power_on(WORKER);
+    WITHIN(90, machine_is_ready(WORKER));
+    WITHIN(90, app_has_phase(&app, REPLICATED_WAITING));
+    THROUGHOUT(200, app_is_paused(&app));
+    machine_power_on(WORKER2);
+    WITHIN(90, app_is_healthy(&app) ?: unless(app_is_paused(&app), "it does not write"));
+}
+
+/* The survivor has missed the failover. */
+static void quorum_recovery(void)
+{
+    nodes_add(false);
+    struct app app = {.primary = WORKER, .secondary = WORKER2};
+    app_start(&app);
+    struct machine *survivor = follower(NULL);
+    machine_power_off(survivor);
+    task_sleep(20 * SECOND);
+    fail_over(&app);
+    machine_power_off(WORKER2);
+    EACH_MEMBER (m)
+        if (m != survivor)
+            lose(m);
+    machine_power_on(survivor);
+    machine_power_on(WORKER);
+    UNTIL(nodes_recover(survivor));
+    WITHIN(90, machine_is_ready(WORKER));
+    WITHIN(90, app_has_phase(&app, REPLICATED_WAITING));
+    THROUGHOUT(200, app_is_paused(&app));
+    machine_power_on(WORKER2);
+    WITHIN(90, app_is_healthy(&app) ?: unless(app_is_paused(&app), "it does not write"));
+}
+
+const struct scenario replicated_operation_scenarios[] = {
+    {"replicated/provisioning", FOUR_NODES, provisioning},
+    {"replicated/too-few-nodes", ONE_NODE, too_few_nodes},
+    {"replicated/too-little-space", FOUR_NODES, too_little_space},
+    {"replicated/idle", FOUR_NODES, idle},
+    {"replicated/unused", FOUR_NODES, unused},
+    {"replicated/drain", FOUR_NODES, drain},
+    {"replicated/node-deleted", FOUR_NODES, node_deleted},
+    {"replicated/upgrade-waits", FOUR_NODES, upgrade_waits},
+    {"replicated/upgrade-all", FOUR_NODES, upgrade_all},
+    {"replicated/reset-refuses", FOUR_NODES, reset_refuses},
+    {"replicated/expansion", FOUR_NODES, expansion},
+    {"replicated/restore-grows", FOUR_NODES, restore_grows},
+    {"replicated/convert", FOUR_NODES, convert},
+    {"replicated/undelete", FOUR_NODES, undelete},
+    {"replicated/deletion", FOUR_NODES, deletion_leaves_nothing},
+    {"replicated/restore-in-place", FOUR_NODES, restore_in_place},
+    {"replicated/restore-changes-nothing", FOUR_NODES, restore_changes_nothing},
+    {"replicated/restore-from-backup", FOUR_NODES, restore_from_backup},
+    {"replicated/quorum-recovery", FOUR_NODES, quorum_recovery},
+    {0},
+};
