@@ -13,7 +13,7 @@
 #define CLAIMS CORE_API "/persistentvolumeclaims/"
 #define CLAIM  CLAIM_TEMPLATE "-" REPLICATED_POD
 
-enum { FIRST_MIB = 64, PATIENCE_S = 60, DELETION_S = 150 };
+enum { FIRST_MIB = 64, WATCH_S = 15, PATIENCE_S = 60, DELETION_S = 150 };
 
 struct view {
     const struct json *claim, *record;
@@ -33,6 +33,51 @@ const char *replicated_apply_class(void)
 const char *replicated_promote(const char *claim, const struct machine *m)
 {
     return owner_run(sim_text("volume promote %s --node %s --yes", claim, m->name));
+}
+
+static const char *describe_copy(const struct json *copy)
+{
+    static const char *const flags[] = {"candidate", "promoted", "mounted", "leaving"};
+    const char *text = sim_text("%s=%s", json_path_cstr(copy, "node"), json_path_cstr(copy, "state"));
+    for (size_t i = 0; i < COUNT(flags); i++)
+        if (json_path_bool(copy, flags[i], false))
+            text = sim_text("%s,%s", text, flags[i]);
+    return text;
+}
+
+static bool trace_record(void *ctx, const char *type, const struct json *record)
+{
+    const struct json *spec = json_get(record, "spec"), *status = json_get(record, "status");
+    const char *copies = "";
+    (void)ctx;
+    JSON_EACH (copy, sim.trace ? json_get(spec, "copies") : NULL) {
+        const struct json *report = replicated_report(record, json_path_str(copy, "node"));
+        copies = sim_text("%s %s", copies, describe_copy(report ?: copy));
+    }
+    sim_trace("record %.8s %s: wants %s%s %s; epoch %lld of \"%s\"%s;%s; %s: %s", name_of(record),
+              type, json_path_cstr(spec, "primary"),
+              json_path_bool(spec, "takeover", false) ? " by takeover" : "",
+              json_path_cstr(spec, "deletion"), (long long)json_path_i64(status, "epoch", 0),
+              json_path_cstr(status, "primary"),
+              json_path_bool(status, "peerCurrent", false) ? ", peer current" : "", copies,
+              json_path_cstr(status, "phase"), json_path_cstr(status, "message"));
+    return true;
+}
+
+static void watch_records(void *ctx)
+{
+    (void)ctx;
+    for (;; task_sleep(200 * MS))
+        world_watch(owner_api(owner_server()), REPLICATED_VOLUMES_PATH "?watch=1", WATCH_S,
+                    trace_record, NULL);
+}
+
+void replicated_observe(void)
+{
+    static bool started;
+    if (!started)
+        task_start(watch_records, NULL);
+    started = true;
 }
 
 static const char *look_at(const char *claim, struct view *ret_view)
@@ -138,6 +183,7 @@ static void tend_all(void *ctx)
 void replicated_create(void)
 {
     UNTIL(replicated_apply_class());
+    replicated_observe();
     workloads_create_orders();
     UNTIL(replicated_converged());
     task_start(tend_all, NULL);

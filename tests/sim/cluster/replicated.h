@@ -10,6 +10,7 @@
 
 const char *replicated_apply_class(void);
 const char *replicated_promote(const char *claim, const struct machine *m);
+void replicated_observe(void); /* adds the records to the trace */
 
 /* From now on, the owner also promotes a copy, or starts anew, if a wiped disk requires that. */
 void replicated_create(void);

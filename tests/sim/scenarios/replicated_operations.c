@@ -78,7 +78,7 @@ static void too_few_nodes(void)
 {
     struct app app = {.primary = NODE1, .secondary = NODE2};
     app_create(&app);
-    WITHIN(10, has_one_warning("two nodes|second node|another node"));
+    WITHIN(10, has_one_warning("no other node"));
     THROUGHOUT(300, has_one_warning(""));
     nodes_add(false);
     app_await(&app);
@@ -96,7 +96,8 @@ static void too_little_space(void)
 
 /* ---- cost ---- */
 
-static int64_t requests_for_records(void)
+/* verb NULL: any. */
+static int64_t requests_for_records(const char *verb)
 {
     int64_t count = 0;
     EACH_MEMBER (m) {
@@ -104,7 +105,7 @@ static int64_t requests_for_records(void)
         while (str_split(&rest, '\n', &line)) {
             const char *text = sim_text(STR_FMT, STR_ARG(line));
             if (str_starts(line, STR("apiserver_request_total")) &&
-                strstr(text, "replicatedvolumes"))
+                strstr(text, "replicatedvolumes") && (!verb || strstr(text, verb)))
                 count += atoll(strrchr(text, ' '));
         }
     }
@@ -120,11 +121,11 @@ static void idle(void)
     const char *versions[COUNT(paths)];
     for (size_t i = 0; i < COUNT(paths); i++)
         versions[i] = field(paths[i], "metadata.resourceVersion");
-    const int64_t requests = requests_for_records();
+    const int64_t requests = requests_for_records("PUT") + requests_for_records("GET");
     const int lines = WORKER->log_lines;
     task_sleep(240 * SECOND);
     EXPECT(unless(requests, "there is no such metric"));
-    EXPECT(equals_number(requests_for_records(), requests));
+    EXPECT(equals_number(requests_for_records("PUT") + requests_for_records("GET"), requests));
     EXPECT(equals_number(WORKER->log_lines, lines));
     for (size_t i = 0; i < COUNT(paths); i++)
         EXPECT(equals(field(paths[i], "metadata.resourceVersion"), versions[i]));
@@ -132,14 +133,14 @@ static void idle(void)
 
 static void unused(void)
 {
-    const int64_t requests = requests_for_records();
+    const int64_t requests = requests_for_records(NULL);
     machine_power_off(WORKER);
     machine_power_on(WORKER);
     pod_start("plain", NODE1, "", "");
     task_sleep(60 * SECOND);
     machine_restart_service(WORKER);
     task_sleep(60 * SECOND);
-    EXPECT(equals_number(requests_for_records(), requests));
+    EXPECT(equals_number(requests_for_records(NULL), requests));
 }
 
 /* ---- maintenance ---- */
@@ -288,7 +289,8 @@ static void convert(void)
     EXPECT(owner_apply(CLAIMS "local",
                        "{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: local}, spec:"
                        " {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}"));
-    pod_start("first", WORKER, "volumeMounts: [{name: data, mountPath: /data}]",
+    deployment_start("first", 1, "volumeMounts: [{name: data, mountPath: /data}]",
+              "nodeSelector: {kubernetes.io/hostname: node4},\n"
               "volumes: [{name: data, persistentVolumeClaim: {claimName: local}}]");
     world_write(WORKER->id, sim_text("%s/table", container_of(WORKER, "first")->pod->volume),
                 STR("old"));

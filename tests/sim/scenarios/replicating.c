@@ -34,6 +34,7 @@ void app_create(struct app *app)
     const char *volumes =
         sim_text("{name: data, persistentVolumeClaim: {claimName: data-%s-0}}", name);
     app->kind = app->kind ?: "StatefulSet";
+    replicated_observe();
     EXPECT(replicated_apply_class());
     create_claim(app, "data");
     if (app->has_second_claim) {
