@@ -71,6 +71,13 @@ static const struct thing {
          "volumeMounts: [{name: data, mountPath: /data}]",
          "") ", persistentVolumeClaimRetentionPolicy: {whenDeleted: Delete}, "
              "volumeClaimTemplates: [{metadata: {name: data}, spec: " CLAIM "}]}"},
+    {"storage.k8s.io/v1", "StorageClass", "storageclasses", "@", false,
+     "provisioner: machine.keelson.dev/local\nparameters: {replicas: '2'}\n"
+     "volumeBindingMode: WaitForFirstConsumer"},
+    {"v1", "Pod", "pods", "@-replicated", true,
+     "spec: {containers: [" MAIN "volumeMounts: [{name: data, mountPath: /data}]}], volumes: [{"
+     "name: data, ephemeral: {volumeClaimTemplate: {spec: {storageClassName: @, accessModes: "
+     "[ReadWriteOnce], resources: {requests: {storage: 8Mi}}}}}}]}"},
     {"apps/v1", "DaemonSet", "daemonsets", "@-daemon", true,
      "spec: {" SELECTOR TEMPLATE("", "") "}"},
     {"batch/v1", "Job", "jobs", "@-job", true, "spec: {completions: 2, " JOB "}"},

@@ -8,7 +8,7 @@ void fault_stall(void); /* a machine, a process or a disk */
 void fault_partition(void);
 void fault_full_disk(void);
 void fault_clock_step(void);
-void fault_node_off(void); /* from before the operations until they end, or wait for it */
+void fault_node_off(void);    /* from before the operations until they end, or wait for it */
 void fault_broken_disk(void); /* only for the copies of replicated volumes */
 
 #endif

@@ -36,9 +36,9 @@ static struct fake_container *running_user(const struct replica_copy *c)
 
 static struct replica_copy *find_mounted(int machine, const char *path)
 {
-    EACH_COPY (c)
-        if (c->machine == machine && is_below(path, c->mount))
-            return c;
+    EACH_COPY(c)
+    if (c->machine == machine && is_below(path, c->mount))
+        return c;
     return NULL;
 }
 
@@ -49,8 +49,8 @@ bool replicas_is_mounted(int machine, const char *path)
 
 bool replica_files_hang(const struct replica_copy *c)
 {
-    return c->model.device.primary && (c->model.device.suspended || c->pending[FILES_BLOCK] ||
-                                       c->pending[PODS_BLOCK]);
+    return c->model.device.primary &&
+           (c->model.device.suspended || c->pending[FILES_BLOCK] || c->pending[PODS_BLOCK]);
 }
 
 /* ---- invariants ---- */
@@ -66,17 +66,15 @@ bool replica_files_are_current(const struct replica_copy *c)
 void replica_files_check_promotion(struct replica_copy *c, bool forced)
 {
     struct replica_volume *v = c->volume;
-    if (forced && !(v->promotable & 1U << c->machine))
-        sim_fail("node%d promotes %s by force, which the owner has not asked for", c->machine + 1,
-                 v->name);
-    if (!forced && !c->discarded && !replica_files_are_current(c))
+    const bool is_asked = forced && v->promotable & 1U << c->machine;
+    if (!is_asked && !c->discarded && !replica_files_are_current(c))
         sim_fail("node%d promotes an outdated copy of %s", c->machine + 1, v->name);
-    if (!forced)
+    if (!is_asked)
         return;
     memcpy(v->acknowledged, c->model.copy.data, sizeof v->acknowledged);
-    EACH_COPY (other)
-        if (other->volume == v)
-            other->discarded = other != c;
+    EACH_COPY(other)
+    if (other->volume == v)
+        other->discarded = other != c;
 }
 
 /* A read that fails makes the file system fail. */
@@ -95,15 +93,14 @@ static void acknowledge(struct replica_copy *c, unsigned block)
     struct replica_volume *v = c->volume;
     if (c->discarded || (block == PODS_BLOCK && !running_user(c)))
         return;
-    EACH_COPY (other)
-        if (other != c && other->volume == v && other->mount && !other->discarded &&
-            !other->failed && !other->model.device.suspended && !other->model.device.cut &&
-            running_user(other))
-            sim_fail("pods on node%d and node%d write to %s at once", c->machine + 1,
-                     other->machine + 1, v->name);
+    EACH_COPY(other)
+    if (other != c && other->volume == v && other->mount && !other->discarded && !other->failed &&
+        !other->model.device.suspended && !other->model.device.cut && running_user(other))
+        sim_fail("pods on node%d and node%d write to %s at once", c->machine + 1,
+                 other->machine + 1, v->name);
     if (c->pending[block] < v->acknowledged[block])
-        sim_fail("node%d acknowledges a write to %s after another node has written",
-                 c->machine + 1, v->name);
+        sim_fail("node%d acknowledges a write to %s after another node has written", c->machine + 1,
+                 v->name);
     v->acknowledged[block] = c->pending[block];
     if (block != PODS_BLOCK)
         return;

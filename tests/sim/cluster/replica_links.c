@@ -40,11 +40,11 @@ static void notice(struct replica_copy *c)
 
 static struct replica_copy *find_listener(const struct replica_copy *c)
 {
-    EACH_COPY (other)
-        if (other->machine != c->machine && other->model.device.link == DRBD_CONNECTING &&
-            other->port == c->port && net_addr_same_ip(&other->address, &c->peer_address) &&
-            net_addr_same_ip(&other->peer_address, &c->address) && reach_each_other(c, other))
-            return other;
+    EACH_COPY(other)
+    if (other->machine != c->machine && other->model.device.link == DRBD_CONNECTING &&
+        other->port == c->port && net_addr_same_ip(&other->address, &c->peer_address) &&
+        net_addr_same_ip(&other->peer_address, &c->address) && reach_each_other(c, other))
+        return other;
     return NULL;
 }
 
@@ -69,13 +69,15 @@ static void resynchronize(struct replica_copy *c)
     const bool is_full = c->model.copy.out_of_sync & DRBD_MODEL_REST;
     const int64_t ms =
         receives ? drbd_model_status(&c->model).out_of_sync_bytes / RESYNC_BYTES_PER_MS : 0;
-    if (!is_due(&c->resync_ns, ms, ms + 500))
+    if ((d->link == DRBD_SYNC_TARGET && !receives) || !is_due(&c->resync_ns, ms, ms + 500))
         return;
     c->resync_ns = 0;
     if (!drbd_model_resync(&c->model, copy_peer(c)))
         return;
     c->volume->full_syncs += receives && is_full;
     c->discarded &= !receives;
+    if (receives && is_full)
+        c->volume->promotable = 0;
     trace(c, "resynchronizes");
 }
 

@@ -4,7 +4,7 @@
 #include "lib/base/map.h"
 #include "tests/sim/cluster/replicas_int.h"
 
-enum { MAX_COPIES = 255, TICK_MS = 50, MAX_PART_MS = 60, MAX_TEXT_BYTES = 1 << 16 };
+enum { MAX_COPIES = 4000, TICK_MS = 50, MAX_PART_MS = 60, MAX_TEXT_BYTES = 1 << 16 };
 
 struct replica_copy replica_copies[MAX_COPIES];
 size_t replica_copy_count;
@@ -13,9 +13,11 @@ static struct map volumes; /* by name */
 static bool broken[MACHINES];
 
 static const char *const action_names[REPLICA_ACTIONS] = {
-    [REPLICA_PROMOTE] = "promote",       [REPLICA_JOIN] = "join",       [REPLICA_CONNECT] = "connect",
-    [REPLICA_DISCONNECT] = "disconnect", [REPLICA_MOUNT] = "mount",     [REPLICA_UNMOUNT] = "unmount",
-    [REPLICA_DEMOTE] = "demote",         [REPLICA_ABANDON] = "abandon", [REPLICA_DOWN] = "down",
+    [REPLICA_PROMOTE] = "promote", [REPLICA_JOIN] = "join",
+    [REPLICA_CONNECT] = "connect", [REPLICA_DISCONNECT] = "disconnect",
+    [REPLICA_MOUNT] = "mount",     [REPLICA_UNMOUNT] = "unmount",
+    [REPLICA_DEMOTE] = "demote",   [REPLICA_ABANDON] = "abandon",
+    [REPLICA_DOWN] = "down",
 };
 
 /* ---- copies ---- */
@@ -24,7 +26,8 @@ static void advance(void *ctx)
 {
     (void)ctx;
     for (;; task_sleep(TICK_MS * MS))
-        EACH_COPY (c) {
+        EACH_COPY(c)
+        {
             if (!copy_is_configured(c))
                 continue;
             replica_link_advance(c);
@@ -52,7 +55,7 @@ static struct replica_copy *add_copy(int machine, const char *name, const char *
     ASSERT(replica_copy_count < MAX_COPIES);
     struct replica_copy *c = &replica_copies[replica_copy_count++];
     *c = (struct replica_copy){.volume = v, .machine = machine, .directory = directory};
-    c->model.last_id = (uint32_t)replica_copy_count << 24;
+    c->model.last_id = (uint32_t)replica_copy_count << 20;
     return c;
 }
 
@@ -70,9 +73,9 @@ static struct replica_copy *find_copy(int machine, const char *name)
 
 static struct replica_copy *find_device(int machine, uint16_t port)
 {
-    EACH_COPY (c)
-        if (c->machine == machine && c->port == port && copy_is_configured(c))
-            return c;
+    EACH_COPY(c)
+    if (c->machine == machine && c->port == port && copy_is_configured(c))
+        return c;
     return NULL;
 }
 
@@ -90,9 +93,9 @@ int64_t replicas_device_bytes(int machine, const char *name)
 
 int64_t replicas_mounted_bytes(const char *name)
 {
-    EACH_COPY (c)
-        if (c->mount && cstr_eq(c->volume->name, name))
-            return c->mounted_bytes;
+    EACH_COPY(c)
+    if (c->mount && cstr_eq(c->volume->name, name))
+        return c->mounted_bytes;
     return 0;
 }
 
@@ -106,9 +109,9 @@ bool replicas_is_kept(const char *name)
 
 bool replicas_have_lost_copy(void)
 {
-    EACH_COPY (c)
-        if (c->volume->has_lost_copy)
-            return true;
+    EACH_COPY(c)
+    if (c->volume->has_lost_copy)
+        return true;
     return false;
 }
 
@@ -126,9 +129,9 @@ bool replicas_is_current(int machine, const char *name)
 
 bool replicas_are_used(int machine)
 {
-    EACH_COPY (c)
-        if (c->machine == machine && (copy_is_configured(c) || c->mount))
-            return true;
+    EACH_COPY(c)
+    if (c->machine == machine && (copy_is_configured(c) || c->mount))
+        return true;
     return false;
 }
 
@@ -152,27 +155,27 @@ void replicas_break_disk(int machine, bool is_broken)
 {
     sim_trace("node%d: the disk of its copies %s", machine + 1, is_broken ? "fails" : "works");
     broken[machine] = is_broken;
-    EACH_COPY (c)
-        if (c->machine == machine && is_broken)
-            drbd_model_disk_error(&c->model, copy_peer(c));
+    EACH_COPY(c)
+    if (c->machine == machine && is_broken)
+        drbd_model_disk_error(&c->model, copy_peer(c));
 }
 
 void replicas_power_off(int machine)
 {
-    EACH_COPY (c)
-        if (c->machine == machine && copy_is_configured(c)) {
-            replica_files_unmount(c);
-            drbd_model_power_cut(&c->model, copy_peer(c), prng_below(&sim.entropy, 2));
-        }
+    EACH_COPY(c)
+    if (c->machine == machine && copy_is_configured(c)) {
+        replica_files_unmount(c);
+        drbd_model_power_cut(&c->model, copy_peer(c), prng_below(&sim.entropy, 2));
+    }
 }
 
 void replicas_wipe(int machine)
 {
-    EACH_COPY (c)
-        if (c->machine == machine && c->model.copy.exists) {
-            c->volume->has_lost_copy = true;
-            c->model.copy = (struct drbd_model_copy){0};
-        }
+    EACH_COPY(c)
+    if (c->machine == machine && c->model.copy.exists) {
+        c->volume->has_lost_copy = true;
+        c->model.copy = (struct drbd_model_copy){0};
+    }
 }
 
 /* ---- actions ---- */
@@ -184,11 +187,11 @@ static struct str status_text(int machine)
     char lines[DRBD_MODEL_PROC_BYTES];
     buf_done(&text);
     buf_init(&text, MAX_TEXT_BYTES);
-    EACH_COPY (c)
-        if (c->machine == machine && copy_is_configured(c)) {
-            drbd_model_proc(&c->model, c->port, lines);
-            buf_printf(&text, "%s%s", buf_len(&text) ? "" : DRBD_MODEL_PROC_HEADER, lines);
-        }
+    EACH_COPY(c)
+    if (c->machine == machine && copy_is_configured(c)) {
+        drbd_model_proc(&c->model, c->port, lines);
+        buf_printf(&text, "%s%s", buf_len(&text) ? "" : DRBD_MODEL_PROC_HEADER, lines);
+    }
     return buf_str(&text);
 }
 
@@ -285,10 +288,10 @@ static struct replica_copy *open_copy(int machine, const struct replica_call *ca
 {
     const char *directory = sim_text("%s/%s", call->directory, call->name);
     struct replica_copy *c = read_copy(machine, directory);
-    EACH_COPY (other)
-        if (!c && other->machine == machine && !other->model.copy.exists &&
-            cstr_eq(other->directory, directory))
-            c = other;
+    EACH_COPY(other)
+    if (!c && other->machine == machine && !other->model.copy.exists &&
+        cstr_eq(other->directory, directory))
+        c = other;
     c = c ?: add_copy(machine, call->name, directory);
     if (copy_is_configured(c) && c->port != call->port)
         sim_fail("node%d attaches %s to a second device", machine + 1, call->name);

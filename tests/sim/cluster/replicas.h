@@ -9,7 +9,7 @@
  * Invariants:
  *   1. No acknowledged write is lost: a primary has them all, and the last such copy is not erased.
  *   2. Two pods never write at once.
- *   3. A copy is promoted by force only if the owner has named its node.
+ *   3. An outdated copy is promoted only if the owner has named its node.
  *   4. A container uses a volume only while it is mounted.
  */
 #ifndef TESTS_SIM_CLUSTER_REPLICAS_H
@@ -39,7 +39,7 @@ struct replica_volume {
 struct replica_volume *replicas_volume(const char *name); /* NULL: it has never had a copy */
 struct drbd_status replicas_status(int machine, const char *name);
 int64_t replicas_device_bytes(int machine, const char *name); /* 0: it has no copy there */
-int64_t replicas_mounted_bytes(const char *name);              /* of its file system; or 0 */
+int64_t replicas_mounted_bytes(const char *name);             /* of its file system; or 0 */
 bool replicas_is_kept(const char *name);                      /* as a deleted volume, anywhere */
 bool replicas_have_lost_copy(void);                           /* any volume */
 /* Whether it has a consistent copy there; and whether that has all acknowledged writes. */

@@ -38,7 +38,8 @@ const char *replicated_promote(const char *claim, const struct machine *m)
 static const char *describe_copy(const struct json *copy)
 {
     static const char *const flags[] = {"candidate", "promoted", "mounted", "leaving"};
-    const char *text = sim_text("%s=%s", json_path_cstr(copy, "node"), json_path_cstr(copy, "state"));
+    const char *text =
+        sim_text("%s=%s", json_path_cstr(copy, "node"), json_path_cstr(copy, "state"));
     for (size_t i = 0; i < COUNT(flags); i++)
         if (json_path_bool(copy, flags[i], false))
             text = sim_text("%s,%s", text, flags[i]);
@@ -131,7 +132,8 @@ bool replicated_may_linger(int machine, const char *pod)
 static struct machine *find_survivor(const struct view *v)
 {
     EACH_NODE (m)
-        if (replicated_copy(v->record, str_of(m->name)) && replicas_is_whole(m->id, v->volume->name))
+        if (replicated_copy(v->record, str_of(m->name)) &&
+            replicas_is_whole(m->id, v->volume->name))
             return m;
     return NULL;
 }
@@ -223,7 +225,8 @@ static const char *expand_to(int64_t bytes)
         return owner_patch(CLAIMS CLAIM,
                            json_format_arena(
                                &sim.arena,
-                               "{\"spec\":{\"resources\":{\"requests\":{\"storage\":\"%s\"}}}}", size))
+                               "{\"spec\":{\"resources\":{\"requests\":{\"storage\":\"%s\"}}}}",
+                               size))
                    ?: "the claim has not grown";
     if (replicas_device_bytes(v.volume->writer, v.volume->name) < replicated_device_bytes(bytes))
         return "the device has not grown";

@@ -71,9 +71,9 @@ static const struct action operation_rows[] = {
 };
 
 static const struct action fault_rows[] = {
-    {"kill", fault_kill},           {"power", fault_power_cut}, {"stall", fault_stall},
-    {"partition", fault_partition}, {"full", fault_full_disk},  {"clock", fault_clock_step},
-    {"off", fault_node_off}, {"disk", fault_broken_disk},
+    {"kill", fault_kill},           {"power", fault_power_cut},  {"stall", fault_stall},
+    {"partition", fault_partition}, {"full", fault_full_disk},   {"clock", fault_clock_step},
+    {"off", fault_node_off},        {"disk", fault_broken_disk},
 };
 
 const struct action_table operations = {operation_rows, COUNT(operation_rows)};
@@ -87,7 +87,7 @@ static const char *is_healthy(void)
 static const char *(*const conditions[])(void) = {
     machines_converged,  volumes_start_empty, configuration_converged, pods_converged,
     workloads_converged, volumes_converged,   writes_converged,        credentials_converged,
-    is_healthy,          backups_converged,   upgrade_converged, replicated_converged,
+    is_healthy,          backups_converged,   upgrade_converged,       replicated_converged,
 };
 
 /* All must hold in one pass. The one that has failed is tried first, which saves requests. */

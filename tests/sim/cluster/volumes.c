@@ -94,13 +94,14 @@ static struct volume *find_or_add(int machine, const struct fake_pod *p)
     check_first_volume(p);
     ASSERT(count < MAX_VOLUMES);
     const char *directory = sim_text("%s", p->volume);
-    ledger[count] = (struct volume){.machine = machine,
-                                    .directory = directory,
-                                    .name = strrchr(directory, '/') + 1,
-                                    .namespace = sim_text("%s", p->namespace),
-                                    .pod = sim_text("%s", p->name),
-                                    .rows = "",
-                                    .replaced_rows = ""};
+    ledger[count] = (struct volume){
+        .machine = machine,
+        .directory = directory,
+        .name = strrchr(directory, '/') + 1,
+        .namespace = sim_text("%s", p->namespace),
+        .pod = sim_text("%s", p->name),
+        .rows = is_replicated_path(directory) ? volumes_read_rows(machine, directory) : "",
+        .replaced_rows = ""};
     set_member(&wiped, ledger[count].name, false);
     set_member(&wiped, machines[machine].name, false); /* the name is in use again */
     return &ledger[count++];

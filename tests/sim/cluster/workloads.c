@@ -38,9 +38,15 @@ static const struct workload shop = {
     "StatefulSet", "shop", "db", 1, "args: [stop=20000], " MOUNT, "", CLAIM};
 
 static const struct workload orders = {
-    "StatefulSet", "default", "orders", 1, "args: [stop=2000], " MOUNT, "",
-    "volumeClaimTemplates: [{metadata: {name: " CLAIM_TEMPLATE "}, spec: {storageClassName: "
-    REPLICATED_CLASS ", accessModes: [ReadWriteOncePod], resources: {requests: {storage: 64Mi}}}}]"};
+    "StatefulSet",
+    "default",
+    "orders",
+    1,
+    "args: [stop=2000], " MOUNT,
+    "",
+    "volumeClaimTemplates: [{metadata: {name: " CLAIM_TEMPLATE
+    "}, spec: {storageClassName: " REPLICATED_CLASS
+    ", accessModes: [ReadWriteOncePod], resources: {requests: {storage: 64Mi}}}}]"};
 
 static const struct workload vault = {
     "StatefulSet",

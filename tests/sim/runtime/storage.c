@@ -72,7 +72,8 @@ static int open_local_volume(const struct fake_runtime *r, const struct runtime_
     const bool is_replicated = is_replicated_path(v->path);
     if (is_absent(v->path))
         return -E_NOT_FOUND;
-    if (v->encryption && !is_replicated && !fake_call(TABLE_GET, (struct table_request){0})->key_is_open)
+    if (v->encryption && !is_replicated &&
+        !fake_call(TABLE_GET, (struct table_request){0})->key_is_open)
         return -E_PERM;
     if (file_exists(FILE_HERE, v->path))
         return 0;

@@ -1,4 +1,5 @@
-/* Replicated volumes when machines, links and disks fail. See docs/storage/replicated-volumes.md. */
+/* Replicated volumes when machines, links and disks fail. See docs/storage/replicated-volumes.md.
+ */
 #include <signal.h>
 
 #include "kube/volume/replica_arbiter.h"
@@ -67,16 +68,17 @@ static void slow_eviction(void)
         restart_with_config(m, "api: {default_toleration_seconds: 3600}\n"
                                "node_failure: {early_eviction: false, grace_period_seconds: 300}");
     task_sleep(15 * SECOND);
-    fails_over(&(struct app){
-        .kind = draw_kind(), .primary = sim_chance(2) ? current_leader() : follower(NULL),
-        .secondary = WORKER});
+    fails_over(&(struct app){.kind = draw_kind(),
+                             .primary = sim_chance(2) ? current_leader() : follower(NULL),
+                             .secondary = WORKER});
 }
 
 static void two_claims(void)
 {
     struct app app = {.has_second_claim = true, .primary = WORKER, .secondary = follower(NULL)};
     fails_over(&app);
-    const struct replica_volume *logs = replicas_volume(field(CLAIMS "logs-db-0", "spec.volumeName"));
+    const struct replica_volume *logs =
+        replicas_volume(field(CLAIMS "logs-db-0", "spec.volumeName"));
     EXPECT(equals_number(logs->writer, app.secondary->id));
 }
 
@@ -305,8 +307,9 @@ static void only_secondary_returns(void)
     machine_power_off(app.secondary);
     task_sleep(10 * SECOND);
     machine_power_on(app.secondary);
-    WITHIN(90, app_has_phase(&app, REPLICATED_WAITING)
-                   ?: matches(field(app.record, "status.message"), "node4.*keelson volume promote"));
+    WITHIN(90,
+           app_has_phase(&app, REPLICATED_WAITING)
+               ?: matches(field(app.record, "status.message"), "node4.*keelson volume promote"));
     THROUGHOUT(400, app_is_paused(&app));
     EXPECT(matches(health_output(""), "keelson volume promote"));
     app.volume->promotable = 1U << app.secondary->id;
@@ -362,7 +365,7 @@ static void primary_reboots(void)
     reboot(WORKER);
     WITHIN(15, is_off(WORKER));
     app_expect_recovery(&app);
-    EXPECT(app_paused_for(&app, 1, FAILOVER_S));
+    EXPECT(app_paused_for(&app, 0, FAILOVER_S));
 }
 
 static void cluster_shuts_down(void)
@@ -399,8 +402,8 @@ static void frozen_beside_others(void)
     app_start(&app);
     pod_start("other", WORKER, "", "");
     isolate(WORKER, true);
-    WITHIN(DETECTION_S + 1, unless(replicas_status(WORKER->id, app.volume->name).suspended,
-                                   "it is not suspended"));
+    WITHIN(DETECTION_S + 1,
+           unless(replicas_status(WORKER->id, app.volume->name).suspended, "it is not suspended"));
     containers_crash(container_of(WORKER, "other"));
     WITHIN(15, unless(container_of(WORKER, "other"), "the other pod is not restarted"));
     THROUGHOUT(60, unless(container_of(WORKER, "other"), "the other pod is killed"));

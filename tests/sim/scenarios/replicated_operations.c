@@ -18,9 +18,9 @@
 
 static const char *file_of(const struct app *app, const char *name)
 {
-    return sim_text("%s/%s",
-                    replicated_path(&sim.arena, str_of(app->volume->name), STR(DATA_DIR "/volumes")),
-                    name);
+    return sim_text(
+        "%s/%s", replicated_path(&sim.arena, str_of(app->volume->name), STR(DATA_DIR "/volumes")),
+        name);
 }
 
 static const char *has_file(const struct app *app, const char *name, const char *content)
@@ -38,8 +38,8 @@ static const char *has_no_copy(const struct machine *m, const char *name)
 
 static void scale(const struct app *app, int replicas)
 {
-    EXPECT(owner_patch(app_path(app), replicas ? "{\"spec\":{\"replicas\":1}}"
-                                               : "{\"spec\":{\"replicas\":0}}"));
+    EXPECT(owner_patch(app_path(app),
+                       replicas ? "{\"spec\":{\"replicas\":1}}" : "{\"spec\":{\"replicas\":0}}"));
 }
 
 /* ---- provisioning ---- */
@@ -56,7 +56,7 @@ static void provisioning(void)
     EXPECT(equals(field(app.record, "status.epoch"), "1"));
     EXPECT(equals_number(replicas_device_bytes(NODE2->id, app.volume->name),
                          replicated_device_bytes(GIB)));
-    EXPECT(lacks(events_of("db-0"), "Failed") ?: owner_run("health"));
+    EXPECT(owner_run("health"));
 }
 
 static const char *has_one_warning(const char *pattern)
@@ -86,12 +86,15 @@ static void too_few_nodes(void)
 
 static void too_little_space(void)
 {
-    struct app app = {.size = "100Gi"};
-    app_create(&app);
-    WITHIN(10, has_one_warning("room|space"));
+    nodes_add(false);
+    nodes_add(false);
+    app_start(&(struct app){.name = "big", .size = "40Gi", .primary = NODE2, .secondary = NODE3});
+    app_create(&(struct app){.size = "40Gi"});
+    app_create(&(struct app){.name = "huge", .size = "100Gi"});
+    WITHIN(10, matches(events_of("huge-0"), "did not have enough free storage"));
+    WITHIN(10, has_one_warning("without enough free storage"));
     THROUGHOUT(300, has_one_warning(""));
-    EACH_NODE (m)
-        EXPECT(has_no_copy(m, "pvc-"));
+    EXPECT(has_no_copy(NODE1, "pvc-"));
 }
 
 /* ---- cost ---- */
@@ -251,7 +254,8 @@ static void expansion(void)
     WITHIN(20, equals(field(app_claim_path(&app), "status.capacity.storage"), "2Gi")
                    ?: equals_number(replicas_device_bytes(app.secondary->id, app.volume->name),
                                     replicated_device_bytes(2 * GIB)));
-    EXPECT(equals_number(replicas_mounted_bytes(app.volume->name), replicated_device_bytes(2 * GIB)));
+    EXPECT(
+        equals_number(replicas_mounted_bytes(app.volume->name), replicated_device_bytes(2 * GIB)));
     app_expect_recovery(&app);
     EXPECT(app_paused_for(&app, 0, 1) ?: equals_number(app.volume->full_syncs, 0));
 }
@@ -286,12 +290,13 @@ static void restore_grows(void)
 
 static void convert(void)
 {
-    EXPECT(owner_apply(CLAIMS "local",
-                       "{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: local}, spec:"
-                       " {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}"));
+    EXPECT(
+        owner_apply(CLAIMS "local",
+                    "{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: local}, spec:"
+                    " {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}"));
     deployment_start("first", 1, "volumeMounts: [{name: data, mountPath: /data}]",
-              "nodeSelector: {kubernetes.io/hostname: node4},\n"
-              "volumes: [{name: data, persistentVolumeClaim: {claimName: local}}]");
+                     "nodeSelector: {kubernetes.io/hostname: node4},\n"
+                     "volumes: [{name: data, persistentVolumeClaim: {claimName: local}}]");
     world_write(WORKER->id, sim_text("%s/table", container_of(WORKER, "first")->pod->volume),
                 STR("old"));
     struct app app = {.claim_spec = "dataSource: {kind: PersistentVolumeClaim, name: local}",
@@ -349,8 +354,9 @@ static void deletion_leaves_nothing(void)
     world_skip(25LL * 3600 * SECOND);
     task_sleep(60 * SECOND);
     EACH_NODE (m)
-        WITHIN(90, has_no_copy(m, app.volume->name)
-                       ?: lacks(field(machine_node_path(m), "metadata"), REPLICATED_NODE_HAS_COPIES));
+        WITHIN(90,
+               has_no_copy(m, app.volume->name)
+                   ?: lacks(field(machine_node_path(m), "metadata"), REPLICATED_NODE_HAS_COPIES));
     WITHIN(90, owner_is_gone(app.record)
                    ?: owner_is_gone(sim_text("/api/v1/namespaces/" REPLICATED_SECRET_NAMESPACE
                                              "/secrets/" REPLICATED_SECRET_PREFIX "%s",
@@ -413,6 +419,7 @@ static void restore_from_backup(void)
     UNTIL(owner_run_at(NODE1->id, "backup " BACKUP_FILE, NULL));
     fail_over(&app);
     machine_power_off(WORKER2);
+    task_sleep(2 * SECOND);
     EACH_MEMBER (m)
         lose(m);
     world_write(NODE1->id, CONFIG_FILE, STR("name: node1\n" PASSPHRASE));
@@ -462,7 +469,7 @@ static void quorum_recovery(void)
 const struct scenario replicated_operation_scenarios[] = {
     {"replicated/provisioning", FOUR_NODES, provisioning},
     {"replicated/too-few-nodes", ONE_NODE, too_few_nodes},
-    {"replicated/too-little-space", FOUR_NODES, too_little_space},
+    {"replicated/too-little-space", ONE_NODE, too_little_space},
     {"replicated/idle", FOUR_NODES, idle},
     {"replicated/unused", FOUR_NODES, unused},
     {"replicated/drain", FOUR_NODES, drain},

@@ -42,7 +42,8 @@ static const struct scenario *const tables[] = {
     encryption_scenarios,
     power_scenarios,
     node_failure_scenarios,
-    replicated_failure_scenarios, replicated_operation_scenarios,
+    replicated_failure_scenarios,
+    replicated_operation_scenarios,
 };
 
 #define EACH_SCENARIO(s)                                   \

@@ -107,13 +107,14 @@ bool world_powered(int machine);
 void world_stall(int machine, bool stalled);  /* none of its processes runs */
 void world_stall_loop(int pid, bool stalled); /* only the main thread; ignores a dead one */
 void world_lossy(bool lossy); /* TCP retransmits often, and half of all datagrams are lost */
-void world_packet_loss(unsigned percent);           /* of TCP, between any two machines */
-void world_latency(int64_t one_way_ns);             /* added to TCP between any two machines */
-void world_cut(int from, int to, bool cut);         /* one direction */
-void world_disk_full(int machine, bool full);       /* another program takes all that is free now */
+void world_packet_loss(unsigned percent);     /* of TCP, between any two machines */
+void world_latency(int64_t one_way_ns);       /* added to TCP between any two machines */
+void world_cut(int from, int to, bool cut);   /* one direction */
+void world_disk_full(int machine, bool full); /* another program takes all that is free now */
 bool world_is_disk_full(int machine);
-bool world_reaches(int from, int to); /* both are on and not stalled, and that direction is not cut */
-void world_use_inodes(int machine, uint64_t count); /* in all; files use none */
+bool world_reaches(int from,
+                   int to); /* both are on and not stalled, and that direction is not cut */
+void world_use_inodes(int machine, uint64_t count);    /* in all; files use none */
 void world_disk_delay(int machine, int64_t sync_ns);   /* added to each sync */
 void world_fail_sync(int machine, unsigned nth);       /* of a file, from now, with EIO; 0: none */
 void world_clock_error(int machine, int64_t error_ns); /* of its date; survives a power cut */

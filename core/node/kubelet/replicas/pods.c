@@ -39,16 +39,31 @@ static bool uses(const struct pod *p, const struct replica *r, const struct json
     return is_unknown && object && names_claim(p, json_path(object, "spec.claim"));
 }
 
-bool replica_has_pods(const struct replica *r, const struct json *object)
+static bool is_overdue(const struct pod *p, int64_t now_ms)
+{
+    return p->state == POD_STOPPING && pod_kill_at_ms(p) < now_ms;
+}
+
+static bool has_pods(const struct replica *r, const struct json *object, int64_t alive_at_ms)
 {
     const struct map *pods = &r->all->node->pods;
     struct map_iter it;
     void *pod;
     if (r->device.primary)
         for (map_iter_init(pods, &it); map_iter_next(pods, &it, NULL, &pod);)
-            if (uses(pod, r, object))
+            if (uses(pod, r, object) && !is_overdue(pod, alive_at_ms))
                 return true;
     return false;
+}
+
+bool replica_has_pods(const struct replica *r, const struct json *object)
+{
+    return has_pods(r, object, INT64_MIN);
+}
+
+bool replica_awaits_pods(const struct replica *r, const struct json *object)
+{
+    return has_pods(r, object, replica_now_ms(r));
 }
 
 /* Its processes cannot exit while their I/O is suspended, but they never run again. */

@@ -276,7 +276,7 @@ bool replicas_any_idle(const struct node *n)
     LIST_EACH (r, &n->replicas->all, link) {
         CLEANUP_ARENA struct arena a;
         arena_init(&a, LIMIT_REQUEST_ARENA);
-        if (!replica_has_pods(r, replica_object(r, &a)) &&
+        if (!replica_awaits_pods(r, replica_object(r, &a)) &&
             (r->device.link != DRBD_UNCONFIGURED || r->devices.busy)) {
             replica_wake(r);
             return true;

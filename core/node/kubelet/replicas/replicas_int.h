@@ -129,6 +129,8 @@ void replica_fetch_key(struct replica *r);
 
 /* ---- pods.c ---- */
 bool replica_has_pods(const struct replica *r, const struct json *object);
+/* For shutdown: not those whose grace period is over. They cannot exit while I/O is suspended. */
+bool replica_awaits_pods(const struct replica *r, const struct json *object);
 void replica_stop_pods(struct replica *r, const struct json *object, const char *why);
 void replica_wake_pods(const struct replica *r);
 

@@ -40,6 +40,9 @@ void replica_observe(struct replica *r, const struct drbd_status *device)
     if (changed || !r->device_known || !r->settled || replica_now_ms(r) >= r->inspect_ms ||
         node_is_shutting_down(r->all->node))
         replica_wake(r);
+    /* An earlier process has seen it begin. */
+    if (device->suspended && was->link == DRBD_UNCONFIGURED)
+        r->suspended_ms = replica_now_ms(r) - REPLICA_STOP_PODS_MS;
     r->device = *device;
     r->device_known = true;
     track(r, device->suspended, &r->suspended_ms);
@@ -65,8 +68,7 @@ static struct replica_local local_of(struct replica *r, struct arena *a, const s
     const struct node *n = r->all->node;
     const bool same_peer =
         replicated_is_peer(object, str_of(n->o.node_name), str_of(r->stored.peer));
-    const bool has_pods = replica_has_pods(r, object);
-    track(r, node_is_shutting_down(n) && !has_pods, &r->leaving_ms);
+    track(r, node_is_shutting_down(n) && !replica_awaits_pods(r, object), &r->leaving_ms);
     return (struct replica_local){
         .presence = presence_of(r),
         .stored = {.epoch = r->stored.epoch,
@@ -79,7 +81,7 @@ static struct replica_local local_of(struct replica *r, struct arena *a, const s
         .needs_mount = r->mounted_bytes != r->stored.device_bytes,
         .kept = r->directory && r->presence == REPLICA_ABSENT &&
                 deleted_volumes_may_keep(n->deleted_volumes, replica_path(r, a)),
-        .has_pods = has_pods,
+        .has_pods = replica_has_pods(r, object),
         .suspended_long = has_lasted(r, r->suspended_ms, REPLICA_STOP_PODS_MS),
         .alone_long = has_lasted(r, r->alone_ms, REPLICA_TAKEOVER_MS),
         .leaving = r->leaving_ms,
@@ -175,7 +177,12 @@ void replica_sync(void *replica)
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_REQUEST_ARENA);
     r->settled = false;
-    if (r->devices.busy || r->pods_stopping || !r->device_known || !node_recovered(r->all->node))
+    if (r->devices.busy || r->pods_stopping || !r->device_known)
+        return;
+    /* After a restart without the API, only the runtime can find the pods. */
+    if (!r->name[0] && !r->unmounted && has_lasted(r, r->suspended_ms, REPLICA_STOP_PODS_MS))
+        replica_perform(r, &a, NULL, &(struct replica_decision){.step = REPLICA_STEP_UNMOUNT});
+    if (!node_recovered(r->all->node))
         return;
     if (!r->text) {
         sync_orphan(r, &a);
