@@ -12,6 +12,7 @@
 #include "tests/sim/scenarios/replicating.h"
 
 enum { TAKEOVER_S = REPLICA_TAKEOVER_MS / 1000, FAILOVER_S = 60, PAUSE_S = 15 };
+enum { KUBELET_START_S = 30 }; /* without the API */
 enum { STOP_PODS_S = REPLICA_STOP_PODS_MS / 1000, DETECTION_S = REPLICA_DETECTION_MS / 1000 };
 
 static const char *pod_has_left(const struct app *app, const struct machine *m)
@@ -276,7 +277,7 @@ static void restart_while_cut_off(void)
     const int64_t since_ns = sim.now_ns;
     isolate(WORKER, true);
     signal_process(WORKER, "node", SIGKILL);
-    BETWEEN(since_ns, STOP_PODS_S, TAKEOVER_S, is_killed(&app, WORKER));
+    BETWEEN(since_ns, STOP_PODS_S, KUBELET_START_S + 2, is_killed(&app, WORKER));
     BETWEEN(since_ns, TAKEOVER_S, FAILOVER_S, app_writes_on(&app, app.secondary));
     isolate(WORKER, false);
     app_expect_recovery(&app);
