@@ -12,7 +12,7 @@ const char *replicated_apply_class(void);
 const char *replicated_promote(const char *claim, const struct machine *m);
 void replicated_observe(void); /* adds the records to the trace */
 
-/* From now on, the owner also promotes a copy, or starts anew, if a wiped disk requires that. */
+/* From now on, the owner also promotes a copy, or starts empty, if a wiped disk requires that. */
 void replicated_create(void);
 const char *replicated_converged(void);
 /* Whether its pod may be replaced while it runs there: a fault has delayed the node's deadline. */
