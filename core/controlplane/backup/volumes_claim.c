@@ -219,6 +219,10 @@ static void assign(struct volume_pass *x, const struct volume_view *view, struct
     json_set_cstr(a, spec, "backupName", backup);
     json_set_str(a, spec, "dueTime", due.n && str_cmp(due, view->run) < 0 ? due : view->run);
     json_set_str(a, spec, "time", view->run);
+    if (!c->job) { /* the volume may have moved to a node that has had no job yet */
+        volume_pass_ensure_password(x, volume_pass_node_of(c->volume));
+        plan_barrier(x->plan);
+    }
     (c->job ? volume_pass_update_job : volume_pass_create_job)(x, job);
 }
 

@@ -5,6 +5,7 @@
 
 #include "lib/base/prng.h"
 #include "lib/base/str_buffer.h"
+#include "controlplane/store/backup/replica_records.h"
 #include "controlplane/store/backup/restore.h"
 #include "controlplane/store/disk/snapfile.h"
 #include "controlplane/store/store_int.h"
@@ -67,6 +68,8 @@ int survivor_begin(struct store *s, struct raft_entry *const *entries, size_t co
     for (size_t i = 0; i < count && !rc; i++)
         if ((rc = apply(s, entries[i])) < 0)
             err_set(err, -rc, "store: log entry %llu: %s", (unsigned long long)entries[i]->index, err_text(rc));
+    if (!rc)
+        rc = replica_records_forget(s, s->revision + RESTORE_SKIP, err);
     if (!rc)
         rc = write_state(s, last + 1, err);
     if (!rc)

@@ -1,7 +1,7 @@
 /*
  * A majority of the replicas is gone for good, and one that is left goes on without them: with all
  * that its log holds, committed or not, since the others may have acknowledged it. What only they
- * had is lost.
+ * had is lost, so the records of replicated volumes are reset (backup/replica_records.h).
  *
  * It goes on as somebody else. Under its new id, and with no other member, nothing that the former
  * members say or vote counts here, nor does its vote count for them. Its revision leaps, as a

@@ -6,6 +6,7 @@
 #include "kube/object_restore/volume.h"
 #include "kube/object_restore/volume_restore.h"
 #include "kube/volume/deleted_volumes.h"
+#include "kube/volume/replicated.h"
 #include "kube/volume/storage.h"
 #include "kube/volume/volume_encryption.h"
 #include "lib/codec/condition.h"
@@ -184,6 +185,16 @@ static int reserve_volume(struct restore_step *t, const struct restore_type *typ
     return 0;
 }
 
+/* The volume may have moved to its other node since the backup. */
+static bool record_is_kept(struct restore_step *t, const struct json *stored)
+{
+    struct json *record = NULL;
+    struct err ignored = {0};
+    const char *path = restore_path(&t->arena, REPLICATED_VOLUMES_PATH "/",
+                                    json_path_cstr(stored, "metadata.name"), "");
+    return restore_send(t, "GET", path, NULL, &record, &ignored) == 0 && replicated_is_kept(record);
+}
+
 /* 1: the node has kept the data of this deleted volume. A released one would be deleted again. */
 static int find_kept_data(struct restore_step *t, const struct json *stored, struct err *err)
 {
@@ -191,6 +202,8 @@ static int find_kept_data(struct restore_step *t, const struct json *stored, str
     struct json *node = NULL;
     if (!name[0] || str_is(json_path_str(stored, "status.phase"), "Released"))
         return 0;
+    if (storage_is_replicated(stored) && record_is_kept(t, stored))
+        return 1;
     const int rc = get_node(t, name, &node, err);
     if (rc == -E_NOT_FOUND || (rc == -E_FORBIDDEN && !storage_keeps_deleted(stored)))
         return 0;
@@ -237,7 +250,8 @@ static struct json *volume_restore_spec(struct restore_step *t, const char *node
     json_set_cstr(a, spec, "backupName", r->options.volumes_from);
     json_set_cstr(a, spec, "time", time);
     json_set_bool(a, spec, "allowLate", true);
-    json_set_path(a, spec, "source.node", json_new_cstr(a, node));
+    if (node[0])
+        json_set_path(a, spec, "source.node", json_new_cstr(a, node));
     if (r->options.cluster_id && r->options.cluster_id[0])
         json_set_path(a, spec, "source.cluster", json_new_cstr(a, r->options.cluster_id));
     return spec;
@@ -274,8 +288,10 @@ static int announce_data(struct restore_step *t, struct err *err)
 
 /* Before the claim is created, so that no pod gets it empty. The claim returns to its node, which
  * may be the only one with the repository, and so binds without a pod. */
-static int restore_data(struct restore_step *t, const char *node, struct err *err)
+static int restore_data(struct restore_step *t, const struct json *volume, struct err *err)
 {
+    const char *node = storage_node_of_volume(volume);
+    const char *source = storage_is_replicated(volume) ? "" : node; /* either may have the backup */
     struct restore_run *r = t->run;
     struct arena *a = &t->arena;
     struct json *found;
@@ -290,7 +306,7 @@ static int restore_data(struct restore_step *t, const char *node, struct err *er
         return rc;
     const struct volume_restore_api api = {a, send_for_step, t};
     return volume_restore_create(&api, r->plan->request.ns, t->entry->name,
-                                 volume_restore_spec(t, node), NULL, err);
+                                 volume_restore_spec(t, source), NULL, err);
 }
 
 /* Whether an earlier run with the same backup has called restore_data(). */
@@ -340,7 +356,7 @@ static int recover_volume(struct restore_step *t, const struct json *live_claim,
                       json_object_at(&t->arena, json_get(t->wanted, "metadata"), "annotations"),
                       STORAGE_ENCRYPTED, "true");
     if (r->options.volumes_from && node && storage_annotation(stored, STORAGE_LOCAL_MADE).n)
-        return restore_data(t, json_cstr(node), err);
+        return restore_data(t, stored, err);
     if (!r->options.empty_volumes)
         return err_set(err, E_GONE, "its volume %s %s; %s", name, why, empty_volumes_hint(t));
     add_note(t, arena_printf(&t->arena, "WITHOUT ITS DATA: volume %s %s", name, why));

@@ -39,6 +39,7 @@ static const struct row {
     {"mutatingwebhookconfigurations.admissionregistration.k8s.io", RESTORE_RANK_CUSTOM, NULL},
     {"validatingwebhookconfigurations.admissionregistration.k8s.io", RESTORE_RANK_CUSTOM, NULL},
     {"addressgroups.machine.keelson.dev", .skip = GENERATED},
+    {"replicatedvolumes.machine.keelson.dev", .skip = GENERATED},
     {"csistoragecapacities.storage.k8s.io", .skip = GENERATED},
     {"ipaddresses.networking.k8s.io", .skip = GENERATED},
     {"volumeattachments.storage.k8s.io", .skip = GENERATED},

@@ -148,6 +148,14 @@ bool replicated_is_current(const struct json *record, struct str node)
     return false;
 }
 
+bool replicated_is_kept(const struct json *record)
+{
+    for (const struct json *r = json_first(json_path(record, "status.copies")); r; r = r->next)
+        if (str_is(json_path_str(r, "state"), "Kept"))
+            return str_is(json_path_str(record, "spec.deletion"), "Keep");
+    return false;
+}
+
 bool replicated_is_last_copy(const struct json *record, struct str node)
 {
     const struct str peer = replicated_peer(record, node);

@@ -74,6 +74,8 @@ struct str replicated_peer(const struct json *record, struct str node);
 bool replicated_is_peer(const struct json *record, struct str node, struct str name);
 /* Whether the record says that the node's copy has all acknowledged writes. */
 bool replicated_is_current(const struct json *record, struct str node);
+/* Whether one of its nodes keeps the data of the deleted volume. */
+bool replicated_is_kept(const struct json *record);
 /* Whether erasing the node's copy may lose data: the other one is not known to be current. */
 bool replicated_is_last_copy(const struct json *record, struct str node);
 

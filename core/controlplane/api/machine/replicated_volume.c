@@ -15,6 +15,12 @@ static bool is_controller(const struct write *w)
     return cstr_eq(w->r->user.name, REPLICATED_CONTROLLER_USER);
 }
 
+static bool becomes_new(const struct write *w)
+{
+    return json_path_bool(w->object, "spec.new", false) &&
+           !json_path_bool(w->old, "spec.new", false);
+}
+
 /* A node finds its records by these labels, so they always follow the spec. */
 static void set_labels(struct write *w)
 {
@@ -54,6 +60,8 @@ static void follow_rename(struct write *w, const struct json *copy)
 static void prepare_update(struct write *w)
 {
     set_labels(w);
+    if (becomes_new(w)) /* both copies are lost, and it begins again for a restore */
+        json_set(w->a, w->object, "status", json_new(w->a, JSON_OBJECT));
     if (!cstr_eq(w->r->user.name, USER_NODE_RENAME) || !json_get(w->object, "status"))
         return;
     for (const struct json *c = json_first(json_path(w->object, "spec.copies")); c; c = c->next)
@@ -106,10 +114,8 @@ static void validate(struct write *w)
         field_invalid_int(&w->errors, FIELD(f, "deviceBytes"), device,
                           "must be a multiple of 1 MiB, and at least sizeBytes");
     /* The nodes would format a new volume, in place of copies that are only out of reach. */
-    if (json_path_bool(spec, "new", false) && !json_path_bool(w->old, "spec.new", false) &&
-        !(w->is_create && is_controller(w)))
-        field_forbidden(&w->errors, FIELD(f, "new"),
-                        "only the provisioner may set it, at creation");
+    if (becomes_new(w) && !is_controller(w))
+        field_forbidden(&w->errors, FIELD(f, "new"), "only the provisioner may set it");
 }
 
 static void check_not_lower(struct write *w, const char *part, const char *name)
@@ -136,7 +142,8 @@ static void validate_update(struct write *w)
     if (!is_controller(w)) /* a volume that is retained or undeleted may get another claim */
         check_immutable(w, "claim");
     check_not_lower(w, "spec", "deviceBytes");
-    check_not_lower(w, "status", "epoch");
+    if (!becomes_new(w))
+        check_not_lower(w, "status", "epoch");
     if (node && primary.n && !str_is(primary, node) &&
         !str_eq(primary, json_path_str(w->old, "status.primary")))
         field_forbidden(&w->errors, FIELD(FIELD(NULL, "status"), "primary"),

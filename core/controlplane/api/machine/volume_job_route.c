@@ -151,7 +151,8 @@ static int describe_backup(struct volume_job_lookup *l, const struct json *job, 
     put_restoring(l);
     json_set_bool(l->a, l->job, "hasBackups",
                   json_path(job, "status.time") ||
-                      (json_get(entry, "time") && !json_get(entry, "formerNodes")));
+                      (json_get(entry, "time") && !json_get(entry, "formerNodes") &&
+                       str_eq(json_path_str(entry, "node"), l->node)));
     json_set_bool(
         l->a, l->job, "force",
         json_path_bool(load_job(l, VOLUME_JOB_VERIFY, name, l->node), "status.damaged", false));

@@ -222,6 +222,10 @@ static const char *change_spec(struct pass *x, const struct replica_verdict *v,
     }
     if (v->is_ready)
         json_remove(x->spec, "new");
+    if (v->starts_over) {
+        json_set_bool(x->a, x->spec, "new", true);
+        json_remove(x->spec, "promote");
+    }
     if (x->volume)
         grow(x);
     return no_peer;

@@ -193,6 +193,19 @@ static bool decide_pair(const struct step *s)
     return first_fails && has_waited;
 }
 
+static bool has_lost_copy(const struct replica_node *n)
+{
+    return !n->exists || (n->ready && n->report.state == REPLICA_MISSING);
+}
+
+static bool starts_over(const struct step *s)
+{
+    const bool is_lost = has_lost_copy(s->first) && has_lost_copy(s->second) &&
+                         (s->first->exists || s->second->exists);
+    return has_lasted(s, REPLICA_TIMER_LOST, is_lost && s->f->restoring && !is_new(s),
+                      REPLICA_FIRST_REPORT_MS);
+}
+
 struct replica_verdict replica_policy_decide(const struct replica_facts *f,
                                              struct replica_memory *memory)
 {
@@ -202,6 +215,9 @@ struct replica_verdict replica_policy_decide(const struct replica_facts *f,
         return v;
     if (wants_second(&s, decide_pair(&s)))
         v.primary = s.second->name;
+    v.starts_over = starts_over(&s);
+    if (v.starts_over)
+        v.primary = s.first->exists ? s.first->name : s.second->name;
     decide_pods(&s);
     v.unconnected =
         has_lasted(&s, REPLICA_TIMER_UNCONNECTED,

@@ -103,7 +103,9 @@ static void describe_lacking(struct writer *w)
         if (!say_trouble(w, n) && n->report.state == REPLICA_MISSING)
             say(w, "Node %s has no usable copy.", n->name);
     if (first_lacks && second_lacks) {
-        say(w, "Start or repair these nodes. If both copies are lost, restore a backup.");
+        say(w,
+            "Start or repair them. If both copies are lost, delete the Node of one that will not "
+            "return, and run `keelson volume restore`.");
     } else if (first_lacks || second_lacks) {
         if (first_lacks && w->f->has_primary && !other->is_current)
             say(w, "The copy on node %s is outdated.", other->name);

@@ -3,15 +3,18 @@
 
 #include "controlplane/store/backup/backup.h"
 #include "controlplane/store/backup/in_place_objects.h"
+#include "controlplane/store/backup/replica_records.h"
 #include "controlplane/store/disk/format.h"
 #include "controlplane/store/format.h"
 #include "kube/object_restore/object.h"
+#include "kube/volume/replicated.h"
 #include "kube/volume/volume_backup.h"
 #include "lib/base/limits.h"
 #include "lib/release/version.h"
 
 #define UNMERGED    REPLACE_AREA "u" /* as long as REPLACE_STAGED */
 #define MACHINE     "/machine.keelson.dev/"
+#define VOLUME_KEYS "/core/secrets/" REPLICATED_SECRET_NAMESPACE "/" REPLICATED_SECRET_PREFIX
 #define KUBE_SYSTEM "/core/namespaces/kube-system"
 
 enum { RECORD_HEAD = 6, PREFIX_BYTES = sizeof REPLACE_STAGED - 1, MIB = 1024 * 1024 };
@@ -32,6 +35,7 @@ static const struct kept {
     {"/core/nodes/", false},
     {"/core/secrets/kube-system/bootstrap-token-", true},
     {"/core/secrets/kube-system/" VOLUME_REPOSITORY_SECRET_PREFIX, false},
+    {VOLUME_KEYS, false},
     {IN_PLACE_BACKUPS, false},
     {MACHINE "certificaterevocations/", false},
     {MACHINE "clientcertificates/", false},
@@ -39,6 +43,8 @@ static const struct kept {
     {MACHINE "members/", false},
     {MACHINE "nodeconfigurations/", false},
     {MACHINE "nodemachines/", true},
+    /* A restored volume that has none gets a new one, with a port that is free now. */
+    {REPLICA_RECORDS_KEY, false},
     {MACHINE "upgrades/", true},
     {MACHINE "volumejobs/", true},
     {MACHINE "volumerestores/", true},
@@ -182,6 +188,8 @@ static const char *destination(struct store *s, struct str key, struct str value
 {
     const struct kept *k = find_kept(key);
     const struct merged *row = find_merged(key);
+    if (str_starts(key, STR(VOLUME_KEYS)) && !store_get(s, key))
+        return REPLACE_STAGED;
     if (k)
         return k->never_restored || store_get(s, STR(KUBE_SYSTEM)) ? NULL : REPLACE_STAGED;
     if (row && (!row->selects || row->selects(key, value)))
@@ -243,6 +251,8 @@ int in_place_stage(struct store *s, struct arena *a, struct str batch, struct in
         const char *prefix = destination(s, key, value);
         if (!prefix)
             continue;
+        if (str_starts(key, STR(REPLICA_RECORDS_KEY)))
+            value = replica_records_forget_value(a, value);
         put(ret_ops, prefixed(a, prefix, key), value);
         bytes += key.n + value.n + STORE_KEY_COST;
     }

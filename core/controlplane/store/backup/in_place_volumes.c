@@ -1,7 +1,9 @@
 /* PersistentVolumes and their claims in a restore. See in_place_objects.h. */
 #include "controlplane/store/backup/in_place_objects.h"
+#include "controlplane/store/backup/replica_records.h"
 #include "kube/object_restore/volume.h"
 #include "kube/volume/deleted_volumes.h"
+#include "kube/volume/replicated.h"
 
 /* ---- claims ---- */
 
@@ -16,10 +18,14 @@ static struct str claim_key(struct in_place_merge *m, const struct json *volume)
                         json_path_cstr(volume, "spec.claimRef.name"));
 }
 
-/* Whether its node has the data of a volume that was deleted. */
+/* Whether its node has the data of a volume that was deleted. A replicated one may have moved. */
 static bool is_kept(struct in_place_merge *m, const struct json *volume)
 {
     const char *node = storage_node_of_volume(volume);
+    const char *name = json_path_cstr(volume, "metadata.name");
+    if (storage_is_replicated(volume) &&
+        replicated_is_kept(in_place_current(m, in_place_key(m, REPLICA_RECORDS_KEY, "", name))))
+        return true;
     return node[0] &&
            storage_node_keeps(
                m->arena, in_place_current(m, in_place_key(m, IN_PLACE_NODES, "", node)), volume);

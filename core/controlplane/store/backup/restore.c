@@ -7,6 +7,7 @@
 #include "lib/base/str_buffer.h"
 #include "lib/codec/time.h"
 #include "controlplane/store/backup/in_place.h"
+#include "controlplane/store/backup/replica_records.h"
 #include "controlplane/store/disk/snapfile.h"
 #include "controlplane/store/store_int.h"
 #include "controlplane/store/value.h"
@@ -79,7 +80,8 @@ static int read_backup(struct store *s, struct err *err)
     s->revision = first_revision(&info, o->now_s);
     if (o->ret_info)
         *o->ret_info = info;
-    return note_restore(s, &info, err);
+    rc = replica_records_forget(s, s->revision, err);
+    return rc < 0 ? rc : note_restore(s, &info, err);
 }
 
 /* ---- the directory ---- */

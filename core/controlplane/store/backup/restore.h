@@ -2,7 +2,7 @@
  * A new store that begins with the state of a backup. It is a cluster of its own with one replica
  * and a new identity; its revision lies far above the backup's, so that whoever knew the former
  * cluster sees that history is gone (-E_EXPIRED) and lists anew, whatever was written there after
- * the backup. Values keep their revisions. IN_PLACE_DONE_KEY is written, as by a restore in
+ * the backup. Values keep their revisions, except those of replica_records.h. IN_PLACE_DONE_KEY is written, as by a restore in
  * place, so that its revision tells which objects are older than the restore. Its value is the
  * backup's time in RFC 3339, as of which missing volumes are restored. So is BACKUP_RESTORED_RUN_KEY.
  *
