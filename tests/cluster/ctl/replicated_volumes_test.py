@@ -172,6 +172,27 @@ def the_claim_grows_when_the_primary_has(c: Control) -> None:
     until(lambda: c.api.get("pvc", "data")["status"]["capacity"]["storage"], lambda size: size == "2Gi")
 
 
+def renew_lease(c: Control, node: str, disk: str) -> None:
+    c.api.create({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
+                  "metadata": {"name": node, "namespace": "kube-node-lease", "annotations": {KEELSON + "disk-id": disk}},
+                  "spec": {"renewTime": time.strftime("%Y-%m-%dT%H:%M:%S.000000Z", time.gmtime())}})
+
+
+def a_renamed_node_keeps_its_copy_and_the_epoch(c: Control) -> None:
+    heartbeats(c)
+    name = name_of(c)
+    renew_lease(c, "c", "0123456789abcdef0123456789abcdef")
+    c.api.call("PATCH", "/api/v1/nodes/c/status", {"status": {"conditions": [{"type": "Ready", "status": "False"}]}}, "merge-patch+json")
+    add_node(c, "d")
+    renew_lease(c, "d", "0123456789abcdef0123456789abcdef")
+    until(lambda: not c.api.find("node", "c"))
+    record = c.api.get("replicatedvolume", name)
+    expect(record["spec"]["copies"][1] == {"node": "d", "formerNode": "c"}, record["spec"])
+    expect(record["status"]["nodes"] == ["b", "d"] and record["status"]["peerCurrent"], record["status"])
+    until(lambda: hosts_of(c.api.get("pv", name)), lambda hosts: hosts == ["b", "d"])
+    wait_phase(c, name, "Healthy", "node d has a current copy")
+
+
 def a_kept_volume_comes_back_and_is_then_erased(c: Control) -> None:
     heartbeats(c)
     name = name_of(c)
@@ -181,7 +202,7 @@ def a_kept_volume_comes_back_and_is_then_erased(c: Control) -> None:
     c.api.delete("pvc", "data")
     wait_record(c, name, lambda r: r["spec"].get("deletion") == "Keep")
     expect(c.api.find("pv", name), "the volume went before its node had reported")
-    report(c, name, "b", {"b": {"state": "Kept"}, "c": {"state": "Erased"}}, **epoch(5, "b", False))
+    report(c, name, "b", {"b": {"state": "Kept"}, "d": {"state": "Erased"}}, **epoch(5, "b", False))
     until(lambda: not c.api.find("pv", name))
     wait_phase(c, name, "Deleted", "Node b keeps the data")
     del volume["spec"]["claimRef"]
@@ -190,10 +211,10 @@ def a_kept_volume_comes_back_and_is_then_erased(c: Control) -> None:
     c.api.create(volume)
     wait_record(c, name, lambda r: "deletion" not in r["spec"])
     until(lambda: c.api.get("pv", name)["metadata"]["annotations"].get(KEELSON + "placement"))
-    report(c, name, "b", {"b": PRIMARY, "c": IN_SYNC}, **epoch(6, "b"))
+    report(c, name, "b", {"b": PRIMARY, "d": IN_SYNC}, **epoch(6, "b"))
     c.api.delete("pv", name, wait=False)
     wait_record(c, name, lambda r: r["spec"].get("deletion") == "Erase")
-    report(c, name, "b", {"b": {"state": "Erased"}, "c": {"state": "Erased"}})
+    report(c, name, "b", {"b": {"state": "Erased"}, "d": {"state": "Erased"}})
     until(lambda: not c.api.find("replicatedvolume", name))
     expect(not c.api.find("secret", "replicated-volume-" + name, "kube-system"), "the key is left")
     until(lambda: KEELSON + "has-replicas" not in c.api.get("node", "b")["metadata"]["annotations"])
@@ -205,4 +226,4 @@ control.start()
 run(control, [(fn.__name__, fn) for fn in (
     a_claim_waits_for_a_second_node, a_node_reaches_only_its_own_records, the_record_and_its_key_outlast_a_deletion,
     the_pod_follows_a_failover, a_deleted_node_is_replaced, the_claim_grows_when_the_primary_has,
-    a_kept_volume_comes_back_and_is_then_erased)])
+    a_renamed_node_keeps_its_copy_and_the_epoch, a_kept_volume_comes_back_and_is_then_erased)])

@@ -23,6 +23,8 @@
     "{\"metadata\":{\"name\":\"" name "\",\"resourceVersion\":\"1\"},\"provisioner\":\"" provisioner "\",\"volumeBindingMode\":\"" mode "\"}"
 #define CLASSES \
     CLASS("local", "machine.keelson.dev/local", "WaitForFirstConsumer") "," \
+    "{\"metadata\":{\"name\":\"two\"},\"provisioner\":\"machine.keelson.dev/local\",\"parameters\":{\"replicas\":\"2\"}," \
+    "\"volumeBindingMode\":\"WaitForFirstConsumer\"}," \
     CLASS("by-hand", "kubernetes.io/no-provisioner", "WaitForFirstConsumer") "," CLASS("now", "example.com/p", "Immediate")
 
 struct fixture {
@@ -406,11 +408,69 @@ static void a_victim_that_waits_for_its_volume_is_not_deleted(void **state)
     close_all(&f);
 }
 
+#define REPLICATING(name, storage) \
+    "{\"metadata\":{\"name\":\"" name "\",\"uid\":\"" name "\",\"annotations\":{\"machine.keelson.dev/replication\":\"keelson://9\"}}," \
+    "\"status\":{\"nodeInfo\":{\"containerRuntimeVersion\":\"keelson://9\"},\"allocatable\":{\"cpu\":\"4\",\"memory\":\"4Gi\",\"pods\":\"9\"," \
+    "\"ephemeral-storage\":\"" storage "\"}}}"
+/* 1 GiB on the nodes a and b. */
+#define REPLICATED(primary, spec) \
+    "{\"metadata\":{\"name\":\"v\",\"uid\":\"v\",\"labels\":{\"machine.keelson.dev/node\":\"" primary "\"},\"annotations\":{" \
+    "\"pv.kubernetes.io/provisioned-by\":\"machine.keelson.dev/local\",\"machine.keelson.dev/replicated\":\"true\"," \
+    "\"machine.keelson.dev/placement\":\"{\\\"copies\\\":[{\\\"node\\\":\\\"a\\\"},{\\\"node\\\":\\\"b\\\"}],\\\"deviceBytes\\\":1073741824}\"}}," \
+    "\"spec\":{\"capacity\":{\"storage\":\"1Gi\"}" spec "}}"
+#define OTHER_POD(metadata) \
+    "{\"metadata\":{\"name\":\"q\",\"namespace\":\"x\",\"uid\":\"q\"" metadata "},\"spec\":{\"nodeName\":\"b\"," \
+    "\"volumes\":[{\"name\":\"v\",\"persistentVolumeClaim\":{\"claimName\":\"data\"}}]}}"
+#define BOUND_CLAIM claim("two", ",\"annotations\":{\"pv.kubernetes.io/bind-completed\":\"yes\"}", ",\"volumeName\":\"v\"", "Bound")
+
+static void both_copies_of_a_replicated_volume_take_room(void **state)
+{
+    (void)state;
+    refused(node("b", "9Gi"), "", claim("two", "", "", "Pending"), "without replicated volumes");
+    refused(REPLICATING("b", "2Gi"), "", claim("two", "", "", "Pending"), "enough free storage");
+    refused(REPLICATING("b", "3Gi"), REPLICATED("a", ""), claim("local", "", "", "Pending"), "enough free storage");
+}
+
+static void a_pod_prefers_the_primary(void **state)
+{
+    static const char *const rows[][2] = {{REPLICATED("a", RESERVED), "\"name\":\"a\""}, {REPLICATED("b", RESERVED), "\"name\":\"b\""}};
+    (void)state;
+    for (size_t i = 0; i < 2; i++) {
+        struct fixture f;
+        open_with(&f, REPLICATING("a", "9Gi") "," REPLICATING("b", "9Gi"), rows[i][0], BOUND_CLAIM);
+        assert_non_null(strstr(script_find(&f.s, "POST", BINDING)->body, rows[i][1]));
+        close_all(&f);
+    }
+}
+
+/* The node b is not known, so the pod can only wait for the other one to go. */
+static void a_pod_does_not_take_a_replicated_volume_from_another(void **state)
+{
+    static const char *const others[] = {OTHER_POD(""), OTHER_POD(",\"deletionTimestamp\":\"2026-01-01T00:00:00Z\"")};
+    (void)state;
+    for (size_t terminating = 0; terminating < 2; terminating++) {
+        struct fixture f;
+        open_with(&f, REPLICATING("a", "9Gi"), REPLICATED("a", RESERVED), "");
+        script_answer(script_find(&f.s, "PATCH", "/api/v1/namespaces/x/pods/p/status"), 200, "{}");
+        tell(&f, PODS, "ADDED", others[terminating]);
+        tell(&f, CLAIMS, "ADDED", BOUND_CLAIM);
+        pass(&f, 15000);
+        assert_int_equal(script_find(&f.s, "POST", BINDING) != NULL, terminating);
+        tell(&f, PODS, "DELETED", others[terminating]);
+        pass(&f, 10000);
+        assert_non_null(script_find(&f.s, "POST", BINDING));
+        close_all(&f);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_claim_gets_its_node_and_the_pod_waits_until_it_is_bound),
         cmocka_unit_test(a_pod_comes_back_when_its_claim_is_turned_away),
+        cmocka_unit_test(both_copies_of_a_replicated_volume_take_room),
+        cmocka_unit_test(a_pod_prefers_the_primary),
+        cmocka_unit_test(a_pod_does_not_take_a_replicated_volume_from_another),
         cmocka_unit_test(a_free_volume_names_the_claim_and_decides_the_node),
         cmocka_unit_test(a_pod_follows_a_volume_that_was_provisioned_for_another_node),
         cmocka_unit_test(a_claim_with_a_selected_node_takes_no_free_volume),

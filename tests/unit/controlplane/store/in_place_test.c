@@ -433,12 +433,68 @@ static void a_power_cut_leaves_the_old_or_the_new_state(void **state)
     }
 }
 
+#define RECORDS     MACHINE "replicatedvolumes/"
+#define VOLUME_KEYS "/core/secrets/kube-system/replicated-volume-"
+#define OLD_RECORD  "{\"status\":{\"epoch\":5,\"peerCurrent\":true}}"
+
+static void no_old_record_of_a_replicated_volume_comes_back(void **state)
+{
+    const char *const *backup = PAIRS(RECORDS "both", OLD_RECORD, RECORDS "old", OLD_RECORD,
+                                      VOLUME_KEYS "both", "then", VOLUME_KEYS "old", "then");
+    struct fixture f;
+    (void)state;
+    start(&f, 1);
+    put_all(&f, PAIRS(RECORDS "both", "now", VOLUME_KEYS "both", "now", VOLUME_KEYS "new", "now"));
+    assert_int_equal(restore(&f, backup), 0);
+    assert_true(has(&f, RECORDS "both", "now") && lacks(&f, RECORDS "old"));
+    assert_true(has(&f, VOLUME_KEYS "both", "now") && has(&f, VOLUME_KEYS "new", "now") &&
+                has(&f, VOLUME_KEYS "old", "then"));
+    finish(&f);
+
+    start(&f, 1);
+    assert_int_equal(restore(&f, backup), 0);
+    assert_true(has(&f, RECORDS "old", "epoch") && !has(&f, RECORDS "old", "peerCurrent"));
+    finish(&f);
+}
+
+static void a_replicated_volume_is_recovered_from_either_node(void **state)
+{
+    static const char volume[] =
+        BOUND("\"name\":\"v\",\"labels\":{\"machine.keelson.dev/node\":\"a\"},"
+              "\"annotations\":{\"machine.keelson.dev/replicated\":\"true\","
+              "\"pv.kubernetes.io/provisioned-by\":\"machine.keelson.dev/local\"}",
+              "a");
+    static const char *const rows[][3] = {
+        {RECORDS "v",
+         "{\"spec\":{\"deletion\":\"Keep\"},\"status\":{\"copies\":[{\"state\":\"Kept\"}]}}",
+         "Recovered"},
+        {"/core/nodes/a",
+         "{\"metadata\":{\"annotations\":{\"machine.keelson.dev/deleted-volumes\":"
+         "\"{\\\"/disk/v\\\":{\\\"replicated\\\":true}}\"}}}",
+         "Recovered"},
+        {RECORDS "v", "{\"spec\":{\"deletion\":\"Keep\"}}", "Deleted"},
+    };
+    struct fixture f;
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        start(&f, 1);
+        put_all(&f, PAIRS(rows[i][0], rows[i][1]));
+        assert_int_equal(restore(&f, PAIRS(CLAIMS "data", "{\"metadata\":{\"uid\":\"a\"}}",
+                                           IN_PLACE_VOLUMES "v", volume)),
+                         0);
+        assert_string_equal(json_path_cstr(json_first(f.volumes), "outcome"), rows[i][2]);
+        finish(&f);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(what_describes_machines_stays),
         cmocka_unit_test(an_empty_store_takes_keys_but_no_requests),
         cmocka_unit_test(volumes_keep_their_data_and_size),
+        cmocka_unit_test(no_old_record_of_a_replicated_volume_comes_back),
+        cmocka_unit_test(a_replicated_volume_is_recovered_from_either_node),
         cmocka_unit_test(bound_volumes_are_retained_and_reported),
         cmocka_unit_test(a_commit_needs_a_staged_backup),
         cmocka_unit_test(a_newer_pod_terminates_before_its_name_is_free),

@@ -202,9 +202,23 @@ static void memory_that_runs_out_is_an_error(void **state)
     check_state(f);
 }
 
+static void the_records_of_replicated_volumes_are_reset(void **state)
+{
+    struct fixture *f = *state;
+    assert_int_equal(node_put(&f->old, "/machine.keelson.dev/replicatedvolumes/v", "{\"spec\":{\"new\":true},\"status\":{\"primary\":\"a\"}}"), 0);
+    buf_clear(&f->bytes);
+    backup_write_all(&f->old, NULL, &f->bytes);
+    backup_source_init(&f->source, buf_str(&f->bytes));
+    assert_int_equal(open_new(f, true), 0);
+    const struct store_value *v = store_get(f->new.store, STR("/machine.keelson.dev/replicatedvolumes/v"));
+    assert_true(str_is(store_value_bytes(v), "{\"spec\":{},\"status\":{}}"));
+    assert_true(v->mod_revision > RESTORE_SKIP);
+}
+
 int main(void)
 {
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+#define T(the_records_of_replicated_volumes_are_reset) cmocka_unit_test_setup_teardown(the_records_of_replicated_volumes_are_reset, setup, teardown)
     const struct CMUnitTest tests[] = {
         T(the_state_is_there_and_history_is_gone),
         T(a_directory_with_a_store_is_refused),

@@ -359,11 +359,26 @@ static void interrupted_it_is_either_or(void **state)
     }
 }
 
+static void a_survivor_forgets_which_copies_were_current(void **state)
+{
+    struct cluster *c = *state;
+    put(c, 0, "/machine.keelson.dev/replicatedvolumes/v", "{\"status\":{\"epoch\":5,\"peerCurrent\":true}}", true);
+    UNTIL(c, store_applied(c->at[1].node.store) == store_last_index(c->at[0].node.store));
+    node_close(&c->at[0].node);
+    node_close(&c->at[1].node);
+    assert_int_equal(choose(c, 1), 0);
+    open_one(c, 1);
+    const struct store_value *v = store_get(c->at[1].node.store, STR("/machine.keelson.dev/replicatedvolumes/v"));
+    assert_true(str_is(store_value_bytes(v), "{\"status\":{\"epoch\":5}}"));
+    assert_true(v->mod_revision > RESTORE_SKIP);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
         T(a_survivor_has_all_that_its_log_holds),
+        T(a_survivor_forgets_which_copies_were_current),
         T(who_comes_back_neither_leads_it_nor_follows_it),
         T(who_was_removed_while_away_is_told),
         T(the_last_member_leads_if_the_leader_fails_while_it_leaves),
