@@ -85,15 +85,29 @@ static bool fails_over(const struct step *s, bool not_ready_long)
         return false;
     s->v->takeover = not_ready_long && s->second->ready &&
                      (!is_alone || json_path_bool(s->f->record, "spec.takeover", false));
+    if (s->v->takeover)
+        s->memory->takeover_epoch = json_path_i64(s->f->record, "status.epoch", 0);
     s->memory->silent_node = is_alone ? str_hash(str_of(s->first->name)) : 0;
     return true;
+}
+
+static bool is_not_ready_long(const struct step *s)
+{
+    struct replica_memory *m = s->memory;
+    const int64_t epoch = json_path_i64(s->f->record, "status.epoch", 0);
+    if (m->takeover_epoch && m->takeover_epoch != epoch) {
+        m->deadlines_ms[REPLICA_TIMER_NOT_READY] = s->f->now_ms + REPLICA_TAKEOVER_PAUSE_MS;
+        m->takeover_epoch = 0;
+    }
+    if (s->first->ready)
+        m->takeover_epoch = 0;
+    return has_lasted(s, REPLICA_TIMER_NOT_READY, !s->first->ready, REPLICA_NOT_READY_MS);
 }
 
 static bool wants_second(const struct step *s, bool first_is_useless)
 {
     const struct replica_facts *f = s->f;
-    const bool not_ready_long =
-        has_lasted(s, REPLICA_TIMER_NOT_READY, !s->first->ready, REPLICA_NOT_READY_MS);
+    const bool not_ready_long = is_not_ready_long(s);
     if (s->memory->silent_node != str_hash(str_of(s->second->name)) || s->second->report.state)
         s->memory->silent_node = 0;
     if (f->cloning)

@@ -12,6 +12,9 @@
 enum {
     /* A connected primary is replaced once its Node has not been ready for this long. */
     REPLICA_NOT_READY_MS = 50 * 1000,
+    /* If it responds to that with a claim, its kubelet works, and each attempt only stalls writes.
+     */
+    REPLICA_TAKEOVER_PAUSE_MS = 30 * 60 * 1000,
     /* A pod waits this long for its node's copy to become current. */
     REPLICA_OUTDATED_MS = 15 * 1000,
     /* A new volume waits this long for a node that has not shown that it can hold a copy. */
@@ -66,6 +69,7 @@ enum replica_timer {
 struct replica_memory {
     int64_t deadlines_ms[REPLICA_TIMERS]; /* 0: its condition does not hold */
     uint64_t silent_node;                 /* str_hash of a primary that is being replaced, or 0 */
+    int64_t takeover_epoch;               /* in which spec.takeover was set, or 0 */
     bool told_progress;
 };
 

@@ -209,6 +209,18 @@ static void a_timer_wakes_the_controller_and_begins_again(void **state)
     assert_int_equal(look(&down).v.wake_ms, REPLICA_NOT_READY_MS);
 }
 
+static void a_primary_that_has_responded_to_a_takeover_is_left_alone(void **state)
+{
+    const struct world down = {HEALTHY, .nodes = "ad", .after_s = 50};
+    char *later = arena_strdup(&arena, HEALTHY);
+    (void)state;
+    *strchr(later, '5') = '6';
+    assert_true(begin(&down).v.takeover);
+    assert_false(look(&(struct world){later, .nodes = "ad"}).v.takeover);
+    now_ms += REPLICA_TAKEOVER_PAUSE_MS;
+    assert_true(look(&(struct world){later, .nodes = "ad"}).v.takeover);
+}
+
 #define JOINED(node, epoch, peer) REPORT(node, "Waiting", ",'epoch':" #epoch ",'peer':'" peer "'")
 #define MISSING                   FORGOTTEN(REPORT("a", "Missing", ""), REPORT("b", "Missing", ""))
 
@@ -338,6 +350,7 @@ int main(void)
         cmocka_unit_test(pods_go_only_when_the_volume_has),
         cmocka_unit_test(a_silent_primary_loses_its_pods_before_its_node_is_marked),
         cmocka_unit_test(a_timer_wakes_the_controller_and_begins_again),
+        cmocka_unit_test(a_primary_that_has_responded_to_a_takeover_is_left_alone),
         cmocka_unit_test(the_pair_changes_only_while_no_current_copy_is_dropped),
         cmocka_unit_test(the_status_names_the_cause_and_the_remedy),
     };
