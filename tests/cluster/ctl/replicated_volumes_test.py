@@ -18,7 +18,7 @@ KEELSON = "machine.keelson.dev/"
 RECORDS = "/apis/machine.keelson.dev/v1alpha1/replicatedvolumes"
 SECRETS = "/api/v1/namespaces/kube-system/secrets/replicated-volume-"
 RELEASE = "keelson://test"
-IN_SYNC = {"state": "InSync", "candidate": True}
+IN_SYNC: Object = {"state": "InSync", "candidate": True}
 PRIMARY = {**IN_SYNC, "promoted": True, "mounted": True}
 
 
