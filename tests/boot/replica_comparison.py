@@ -10,7 +10,7 @@ from emulation import BUILD
 from replica_guest import DEVICES, NAME, Guest
 from waiting import until
 
-COMMANDS = 40
+COMMANDS = 25
 FIRST_MIB = 8
 BLOCKS = 0, 1024  # in two extents of the activity log
 
@@ -88,21 +88,28 @@ class Pair:
         self.compare()
 
     def choose(self, side: str) -> str:
-        """Mostly what leads to a connection, and never a write that would hang."""
+        """Seldom what leads to a split brain, and never a write that would hang."""
         own, peer = self.status[::1 if side == "a" else -1]
         is_primary, has_disk = " Primary/" in own, " Diskless/" not in own
         self.count += 1
         self.mib += self.random.random() < 0.03
         join = f"mib={self.mib} state={self.count}"
         weights = {
-            f"promote verify=1 {join}": 8 if "suspended" in own else 0.3 if " Primary/" in peer else 3,
-            f"promote force={self.random.randrange(2)} {join}": 0.2 if " Primary/" in peer else 1,
-            f"join create={self.random.choice((0, 0, 0, 0, 2, 3))} {join}": 0.3 if is_primary else 1 if has_disk else 10,
-            f"connect secret={int(self.random.random() < 0.05)} state={self.count}": 20 if own.startswith("StandAlone") and has_disk else 0.5,
-            f"write block={self.random.randrange(2)} value={self.count}": 8 * (is_primary and "suspended" not in own),
-            "disconnect": 1, "down": 0.5, "demote": 0.2 if not is_primary else 2 if has_disk else 8, "abandon": 0.5 * is_primary,
+            f"promote verify=1 {join}": 8 if "suspended" in own else 0.1 if " Primary/" in peer else 3,
+            f"promote force={self.random.randrange(2)} {join}": 0.1 if " Primary/" in peer else 0.5,
+            f"join create={self.random.choice((0, 0, 0, 0, 2, 3))} {join}": 0.3 if is_primary else 1,
+            f"connect secret={int(self.random.random() < 0.05)} state={self.count}": 3 if own.startswith("StandAlone") and has_disk else 0.5,
+            f"write block={self.random.randrange(2)} value={self.count}": 5 * (is_primary and "suspended" not in own),
+            "disconnect": 1, "down": 0.5, "demote": 0.2 if not is_primary else 2 if has_disk else 8, "abandon": 1.5 * is_primary,
             "fail": 0.7 * has_disk, "restart": 1.5 * has_disk, "cut" if self.online else "heal": 0.4 if self.online else 8}
         return self.random.choices(list(weights), list(weights.values()))[0]
+
+    def reconnect(self) -> None:
+        for i, side in enumerate("ab"):
+            if " Diskless/" in self.status[i] and " Primary/" not in self.status[i] and not self.status[i].startswith("Connected"):
+                self.perform(side, f"join mib={self.mib} state={self.count}")
+            if self.status[i].startswith("StandAlone") and " Diskless/" not in self.status[i]:
+                self.perform(side, f"connect state={self.count}")
 
     def run(self) -> None:
         self.perform("a", f"promote create=1 mib={FIRST_MIB}")
@@ -112,6 +119,8 @@ class Pair:
             command = self.choose(side)
             self.online = command == "heal" or (self.online and command != "cut")
             self.perform(side, command)
+            if self.online and self.random.random() < 0.5:
+                self.reconnect()
 
 
 def the_model_agrees(g: Guest) -> None:

@@ -11,6 +11,8 @@
 #define HEAD        "version: 8.4.11 (api:1/proto:86-101)\nsrcversion: 8A6ECBB384627AB4D9C4760 \n\n"
 #define COUNTS(oos) "    ns:260 nr:0 dw:272 dr:256 al:3 bm:0 lo:0 pe:0 ua:0 ap:0 ep:1 wo:f oos:" oos
 #define CONNECTED   "62000: cs:Connected ro:Primary/Secondary ds:UpToDate/UpToDate C r-----\n"
+#define WAITING     "62000: cs:WFConnection ro:Primary/Unknown ds:UpToDate/DUnknown C s---d-\n"
+#define ALONE       "62001: cs:StandAlone ro:Primary/Unknown ds:UpToDate/DUnknown   s-----\n"
 
 static struct drbd_status find(const char *text, uint32_t minor)
 {
@@ -60,11 +62,7 @@ static void the_lines_of_progress_are_skipped(void **state)
 
 static void a_suspension_is_read_with_and_without_a_protocol(void **state)
 {
-    static const char
-        text[] =
-            HEAD "62000: cs:WFConnection ro:Primary/Unknown ds:UpToDate/DUnknown C s---d-\n" COUNTS(
-                "0\n") "62001: cs:StandAlone ro:Primary/Unknown ds:UpToDate/DUnknown   "
-                       "s-----\n" COUNTS("0\n");
+    static const char text[] = HEAD WAITING COUNTS("0\n") ALONE COUNTS("0\n");
     (void)state;
     const struct drbd_status waiting = find(text, 62000), alone = find(text, 62001);
     assert_true(waiting.link == DRBD_CONNECTING && waiting.suspended);
