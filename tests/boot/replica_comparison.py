@@ -98,18 +98,19 @@ class Pair:
             f"promote verify=1 {join}": 8 if "suspended" in own else 0.1 if " Primary/" in peer else 3,
             f"promote force={self.random.randrange(2)} {join}": 0.1 if " Primary/" in peer else 0.5,
             f"join create={self.random.choice((0, 0, 0, 0, 2, 3))} {join}": 0.3 if is_primary else 1,
-            f"connect secret={int(self.random.random() < 0.05)} state={self.count}": 3 if own.startswith("StandAlone") and has_disk else 0.5,
+            f"connect secret={self.mib * (self.random.random() > 0.05)} {join}": 3 if own.startswith("StandAlone") and has_disk else 0.5,
             f"write block={self.random.randrange(2)} value={self.count}": 5 * (is_primary and "suspended" not in own),
             "disconnect": 1, "down": 0.5, "demote": 0.2 if not is_primary else 2 if has_disk else 8, "abandon": 1.5 * is_primary,
             "fail": 0.7 * has_disk, "restart": 1.5 * has_disk, "cut" if self.online else "heal": 0.4 if self.online else 8}
         return self.random.choices(list(weights), list(weights.values()))[0]
 
     def reconnect(self) -> None:
+        """As with epochs, each size has its own secret: DRBD refuses a smaller peer, and the model does not."""
         for i, side in enumerate("ab"):
             if " Diskless/" in self.status[i] and " Primary/" not in self.status[i] and not self.status[i].startswith("Connected"):
                 self.perform(side, f"join mib={self.mib} state={self.count}")
             if self.status[i].startswith("StandAlone") and " Diskless/" not in self.status[i]:
-                self.perform(side, f"connect state={self.count}")
+                self.perform(side, f"connect secret={self.mib} mib={self.mib} state={self.count}")
 
     def run(self) -> None:
         self.perform("a", f"promote create=1 mib={FIRST_MIB}")

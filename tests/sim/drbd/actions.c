@@ -21,7 +21,6 @@ static void reset_metadata(struct drbd_model_copy *copy)
     struct drbd_model_copy empty = {.ids.current = DRBD_MODEL_JUST_CREATED,
                                     .state = copy->state,
                                     .size_mib = copy->size_mib,
-                                    .out_of_sync = DRBD_MODEL_ALL,
                                     .exists = copy->exists};
     memcpy(empty.data, copy->data, sizeof empty.data);
     memcpy(empty.durable, copy->durable, sizeof empty.durable);
