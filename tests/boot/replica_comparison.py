@@ -11,7 +11,7 @@ from replica_guest import DEVICES, NAME, Guest
 from waiting import until
 
 COMMANDS = 25
-FIRST_MIB = 8
+MIB = 8  # always: the model does not compare the sizes of the copies
 BLOCKS = 0, 1024  # in two extents of the activity log
 
 
@@ -27,7 +27,7 @@ class Pair:
     def __init__(self, guest: Guest, seed: int) -> None:
         self.g, self.random = guest, random.Random(seed)
         self.model = subprocess.Popen([BUILD / "replica_step", "model"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-        self.online, self.mib, self.count = True, FIRST_MIB, 0
+        self.online, self.count = True, 0
         self.status, self.copies = ["", ""], [Copy(0, 0, 0, 0, 0)] * 2
         self.history: list[str] = []
 
@@ -65,9 +65,7 @@ class Pair:
 
     def compare(self) -> None:
         in_sync = any(copy.generation for copy in self.copies)
-        # The model has the worse case of a growth, in which the new blocks are out of sync.
-        words = 5 if in_sync or self.mib == FIRST_MIB else 4
-        until(self.g.status, lambda real: all(a.split()[:words] == b.split()[:words] for a, b in zip(real, self.status)), what=str(self.status))
+        until(self.g.status, lambda real: real == self.status, what=str(self.status))
         for side, copy in zip("ab", self.copies):
             if copy.exists:
                 assert (data := self.read_data(side)) == [copy.first, copy.second], f"{side} has {data}, not {copy}"
@@ -92,29 +90,27 @@ class Pair:
         own, peer = self.status[::1 if side == "a" else -1]
         is_primary, has_disk = " Primary/" in own, " Diskless/" not in own
         self.count += 1
-        self.mib += self.random.random() < 0.03
-        join = f"mib={self.mib} state={self.count}"
+        join = f"mib={MIB} state={self.count}"
         weights = {
             f"promote verify=1 {join}": 8 if "suspended" in own else 0.1 if " Primary/" in peer else 3,
             f"promote force={self.random.randrange(2)} {join}": 0.1 if " Primary/" in peer else 0.5,
             f"join create={self.random.choice((0, 0, 0, 0, 2, 3))} {join}": 0.3 if is_primary else 1,
-            f"connect secret={self.mib * (self.random.random() > 0.05)} {join}": 3 if own.startswith("StandAlone") and has_disk else 0.5,
+            f"connect secret={int(self.random.random() < 0.05)} {join}": 3 if own.startswith("StandAlone") and has_disk else 0.5,
             f"write block={self.random.randrange(2)} value={self.count}": 5 * (is_primary and "suspended" not in own),
             "disconnect": 1, "down": 0.5, "demote": 0.2 if not is_primary else 2 if has_disk else 8, "abandon": 1.5 * is_primary,
             "fail": 0.7 * has_disk, "restart": 1.5 * has_disk, "cut" if self.online else "heal": 0.4 if self.online else 8}
         return self.random.choices(list(weights), list(weights.values()))[0]
 
     def reconnect(self) -> None:
-        """As with epochs, each size has its own secret: DRBD refuses a smaller peer, and the model does not."""
         for i, side in enumerate("ab"):
             if " Diskless/" in self.status[i] and " Primary/" not in self.status[i] and not self.status[i].startswith("Connected"):
-                self.perform(side, f"join mib={self.mib} state={self.count}")
+                self.perform(side, f"join mib={MIB} state={self.count}")
             if self.status[i].startswith("StandAlone") and " Diskless/" not in self.status[i]:
-                self.perform(side, f"connect secret={self.mib} mib={self.mib} state={self.count}")
+                self.perform(side, f"connect state={self.count}")
 
     def run(self) -> None:
-        self.perform("a", f"promote create=1 mib={FIRST_MIB}")
-        self.perform("b", f"join create=1 mib={FIRST_MIB}")
+        self.perform("a", f"promote create=1 mib={MIB}")
+        self.perform("b", f"join create=1 mib={MIB}")
         for _ in range(COMMANDS):
             side = self.random.choice("ab")
             command = self.choose(side)
