@@ -149,7 +149,7 @@ const struct default_role default_roles_controllers[] = {
          "create delete update|machine.keelson.dev|members\ndelete|core|nodes\n"
          "update|core|persistentvolumes\nupdate|machine.keelson.dev|replicatedvolumes\n" EVENTS),
     ROLE("local-volumes-controller",
-         "create delete update|core|persistentvolumes\ncreate delete list update watch|core|secrets\n"
+         "create delete update|core|persistentvolumes\n"
          "patch|core|nodes\ndelete|core|pods\n"
          "update|core|persistentvolumeclaims persistentvolumeclaims/status\npatch update|core|pods/status\n"
          "create delete update|machine.keelson.dev|replicatedvolumes\n"

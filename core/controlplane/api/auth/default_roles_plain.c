@@ -223,6 +223,7 @@ const struct default_role default_roles_plain[] = {
     {NULL, "keelson:trust-bundle-viewer", "get|/trust-bundle\n", NULL, NULL},
     {"kube-public", "keelson:cluster-info", "get|core|configmaps|cluster-info\n", NULL, NULL},
     /* Ours: what `kubeadm join` and `kubeadm upgrade node` read. */
+    {"kube-system", "keelson:replicated-volume-keys", "create delete list update watch|core|secrets\n", NULL, NULL},
     {"kube-system", "keelson:kubeadm-config", "get|core|configmaps|kubeadm-config kubelet-config\n", NULL, NULL},
     {NULL, "keelson:kubeadm-get-nodes", "get|core|nodes\n", NULL, NULL},
     {NULL, NULL, NULL, NULL, NULL},
@@ -267,6 +268,8 @@ const struct default_binding default_bindings[] = {
      "Group:system:bootstrappers:kubeadm:default-node-token"},
     {"kube-system", "keelson:kubeadm-config", "Role", "keelson:kubeadm-config",
      "Group:system:bootstrappers:kubeadm:default-node-token Group:system:nodes"},
+    {"kube-system", "keelson:replicated-volume-keys", "Role", "keelson:replicated-volume-keys",
+     "ServiceAccount:local-volumes-controller"},
     {NULL, "keelson:member-joiner", "ClusterRole", "keelson:member-joiner",
      "Group:system:bootstrappers:keelson:control-plane"},
     {NULL, "keelson:expired-nodes", "ClusterRole", "system:node-bootstrapper", "Group:keelson:expired-nodes"},

@@ -1,4 +1,5 @@
 /* The set of copies: the watch of their records, and the polling of their devices. */
+#include "kube/volume/replica_record.h"
 #include "kube/volume/replicated.h"
 #include "kube/volume/storage.h"
 #include "lib/base/limits.h"
@@ -268,6 +269,16 @@ int replicas_check_usable(const struct node *n, const char *volume, struct err *
         why = arena_printf(&a, "node %s still has it%s%s", primary, why[0] ? "; " : "", why);
     return err_set(err, E_UNAVAILABLE, "the replicated volume %s is not ready on node %s%s%s",
                    volume, n->o.node_name, why && why[0] ? ": " : "", why ? why : "");
+}
+
+bool replicas_are_lost(const struct node *n, const char *volume)
+{
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const struct json *object = replica_object(replica_find(n->replicas, volume), &a);
+    const struct replica_record record = replica_record_read(object, str_of(n->o.node_name));
+    return !record.is_new && record.self.state == REPLICA_MISSING &&
+           record.peer.state == REPLICA_MISSING;
 }
 
 bool replicas_any_idle(const struct node *n)

@@ -21,6 +21,8 @@ void replicas_connected(struct replicas *m); /* the runtime has started */
 /* 0 if the volume is mounted here, and may be used. Otherwise -E_UNAVAILABLE with the reason; the
  * pods that wait for it are woken when that changes. */
 int replicas_check_usable(const struct node *n, const char *volume, struct err *err) MUST_CHECK;
+/* Whether both nodes report that they have no copy, as after a restore on other machines. */
+bool replicas_are_lost(const struct node *n, const char *volume);
 /* Whether a pod's volume is one of this node's copies. volume may be NULL. */
 bool replicas_has(const struct node *n, const char *volume);
 

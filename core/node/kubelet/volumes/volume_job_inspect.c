@@ -29,6 +29,10 @@ void volume_job_check(struct volume_job *j)
 {
     struct runtime *rt = j->node->runtime;
     const struct json *volume = volume_job_volume(j);
+    if (replicas_are_lost(j->node, j->volumes[0])) {
+        opened(j, &(struct runtime_result){-E_NOT_FOUND, ""});
+        return;
+    }
     if (!volume || volume_keys_are_awaited(j->node->volume_keys) ||
         (storage_is_replicated(volume) &&
          replicas_check_usable(j->node, j->volumes[0], NULL) < 0)) {
