@@ -260,29 +260,64 @@ static void expansion(void)
     EXPECT(app_paused_for(&app, 0, 1) ?: equals_number(app.volume->full_syncs, 0));
 }
 
-static void restore_grows(void)
+#define RESTORE MACHINE_API "/namespaces/default/volumerestores/data-db-0"
+
+/* Returns the rows of the backup. The pod is gone afterwards. */
+static const char *back_up_and_stop(struct app *app)
 {
     static const char backup[] = MACHINE_API "/backups/volumes";
-    static const char restore[] = MACHINE_API "/namespaces/default/volumerestores/data-db-0";
-    struct app app = {.primary = WORKER, .secondary = follower(NULL)};
     restic_configure(&(struct restic_options){.max_delay_ms = 1000});
-    app_start(&app);
-    const char *rows = world_read(WORKER->id, file_of(&app, "rows")).p;
+    app_start(app);
+    const char *rows = world_read(WORKER->id, file_of(app, "rows")).p;
     EXPECT(owner_apply(backup,
                        "{apiVersion: " MACHINE_VERSION ", kind: Backup, metadata: {name: volumes},"
                        " spec: {plain: true, volumes: {namespaces: [default], path: /backups}}}"));
     WITHIN(60, unless(restic_has_backup("volumes", "default", "data-db-0"), "%s",
                       field(backup, "status")));
-    EXPECT(app_paused_for(&app, 0, 1));
-    scale(&app, 0);
+    EXPECT(app_paused_for(app, 0, 1));
+    scale(app, 0);
     WITHIN(10, owner_is_gone(pod_path("db-0")));
-    app.volume->used_bytes = GIB / 2;
+    return rows;
+}
+
+static void restore_volume(int seconds)
+{
     volumes_allow_restore("data-db-0", "volumes");
-    EXPECT(owner_apply(restore, "{apiVersion: " MACHINE_VERSION ", kind: VolumeRestore,"
+    EXPECT(owner_apply(RESTORE, "{apiVersion: " MACHINE_VERSION ", kind: VolumeRestore,"
                                 " metadata: {name: data-db-0}, spec: {backupName: volumes}}"));
-    WITHIN(45, matches(field(restore, "status"), "Succeeded"));
+    WITHIN(seconds, matches(field(RESTORE, "status"), "Succeeded"));
+}
+
+static void restore_grows(void)
+{
+    struct app app = {.primary = WORKER, .secondary = follower(NULL)};
+    const char *rows = back_up_and_stop(&app);
+    app.volume->used_bytes = GIB / 2;
+    restore_volume(45);
     EXPECT(equals_number(replicas_mounted_bytes(app.volume->name),
                          replicated_device_bytes(GIB + GIB / 2)));
+    EXPECT(has_file(&app, "rows", rows));
+    scale(&app, 1);
+    app_expect_recovery(&app);
+}
+
+/* It is never created again empty, except for a restore. */
+static void both_copies_lost(void)
+{
+    struct app app = {.primary = WORKER, .secondary = follower(NULL)};
+    const char *rows = back_up_and_stop(&app);
+    struct machine *const holders[] = {app.primary, app.secondary};
+    for (size_t i = 0; i < 2; i++) {
+        machine_power_off(holders[i]);
+        replicas_wipe(holders[i]->id);
+        world_remove(holders[i]->id, sim_text(DATA_DIR "/volumes/%s", app.volume->name));
+    }
+    memset(app.volume->acknowledged, 0, sizeof app.volume->acknowledged);
+    for (size_t i = 0; i < 2; i++)
+        machine_power_on(holders[i]);
+    WITHIN(90, matches(field(app.record, "status.message"), "restore"));
+    THROUGHOUT(200, app_has_phase(&app, REPLICATED_WAITING));
+    restore_volume(90);
     EXPECT(has_file(&app, "rows", rows));
     scale(&app, 1);
     app_expect_recovery(&app);
@@ -479,6 +514,7 @@ const struct scenario replicated_operation_scenarios[] = {
     {"replicated/reset-refuses", FOUR_NODES, reset_refuses},
     {"replicated/expansion", FOUR_NODES, expansion},
     {"replicated/restore-grows", FOUR_NODES, restore_grows},
+    {"replicated/both-copies-lost", FOUR_NODES, both_copies_lost},
     {"replicated/convert", FOUR_NODES, convert},
     {"replicated/undelete", FOUR_NODES, undelete},
     {"replicated/deletion", FOUR_NODES, deletion_leaves_nothing},
