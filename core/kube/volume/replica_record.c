@@ -65,6 +65,16 @@ static bool has_same_pair(const struct json *object)
     return json_count(nodes) == json_count(json_path(object, "spec.copies"));
 }
 
+/* A restored spec can be smaller than a copy, which DRBD would not connect to a smaller one. */
+static uint64_t largest_size(const struct json *object)
+{
+    uint64_t bytes = read_number(json_get(object, "spec"), "deviceBytes");
+    for (const struct json *c = json_first(json_path(object, "status.copies")); c; c = c->next)
+        if (read_number(c, "deviceBytes") > bytes)
+            bytes = read_number(c, "deviceBytes");
+    return bytes;
+}
+
 static enum replica_deletion read_deletion(struct str text)
 {
     if (str_is(text, "Erase"))
@@ -88,7 +98,7 @@ struct replica_record replica_record_read(const struct json *object, struct str 
         .peer = read_report(replicated_report(object, replicated_peer(object, node))),
         .wanted = read_side(json_get(spec, "primary"), node),
         .takeover = json_path_bool(spec, "takeover", false),
-        .resized = id && read_number(spec, "deviceBytes") > read_number(status, "deviceBytes"),
+        .resized = id && largest_size(object) > read_number(status, "deviceBytes"),
         .other_pair = id && !has_same_pair(object),
         .is_new = json_path_bool(spec, "new", false),
         .promote =
@@ -144,7 +154,7 @@ static void write_pair_and_size(struct arena *a, struct json *object, struct jso
     for (const struct json *c = json_first(json_path(object, "spec.copies")); c; c = c->next)
         json_append(a, nodes, json_new_str(a, json_path_str(c, "node")));
     json_set(a, status, "nodes", nodes);
-    put(a, status, "deviceBytes", number(a, read_number(json_get(object, "spec"), "deviceBytes")));
+    put(a, status, "deviceBytes", number(a, largest_size(object)));
 }
 
 struct json *replica_record_write(struct arena *a, struct json *object, struct str node,
@@ -162,6 +172,8 @@ struct json *replica_record_write(struct arena *a, struct json *object, struct s
     }
     if (!status)
         return NULL;
+    if (d->change == REPLICA_CHANGE_CLAIM || d->change == REPLICA_CHANGE_MEET)
+        write_pair_and_size(a, object, status);
     json_set(a, status, "copies", reports);
     put(a, status, "epoch", number(a, r->epoch));
     put(a, status, "epochID", id_text(a, r->id));
@@ -170,8 +182,6 @@ struct json *replica_record_write(struct arena *a, struct json *object, struct s
     put(a, status, "forced", flag(a, r->forced));
     if (r->primary != REPLICA_PEER)
         put(a, status, "primary", r->primary == REPLICA_SELF ? json_new_str(a, node) : NULL);
-    if (d->change == REPLICA_CHANGE_CLAIM || d->change == REPLICA_CHANGE_MEET)
-        write_pair_and_size(a, object, status);
     return own;
 }
 

@@ -301,17 +301,21 @@ static void restore_grows(void)
     app_expect_recovery(&app);
 }
 
+static void lose_copy(const struct app *app, struct machine *m)
+{
+    machine_power_off(m);
+    replicas_wipe(m->id);
+    world_remove(m->id, sim_text(DATA_DIR "/volumes/%s", app->volume->name));
+}
+
 /* It is never created again empty, except for a restore. */
 static void both_copies_lost(void)
 {
     struct app app = {.primary = WORKER, .secondary = follower(NULL)};
     const char *rows = back_up_and_stop(&app);
     struct machine *const holders[] = {app.primary, app.secondary};
-    for (size_t i = 0; i < 2; i++) {
-        machine_power_off(holders[i]);
-        replicas_wipe(holders[i]->id);
-        world_remove(holders[i]->id, sim_text(DATA_DIR "/volumes/%s", app.volume->name));
-    }
+    for (size_t i = 0; i < 2; i++)
+        lose_copy(&app, holders[i]);
     memset(app.volume->acknowledged, 0, sizeof app.volume->acknowledged);
     for (size_t i = 0; i < 2; i++)
         machine_power_on(holders[i]);
@@ -445,16 +449,8 @@ static void lose(struct machine *m)
     machine_power_on(m);
 }
 
-static void restore_from_backup(void)
+static void replace_control_plane(void)
 {
-    nodes_add(false);
-    struct app app = {.primary = WORKER, .secondary = WORKER2};
-    restart_with_config(NODE1, PASSPHRASE);
-    app_start(&app);
-    UNTIL(owner_run_at(NODE1->id, "backup " BACKUP_FILE, NULL));
-    fail_over(&app);
-    machine_power_off(WORKER2);
-    task_sleep(2 * SECOND);
     EACH_MEMBER (m)
         lose(m);
     world_write(NODE1->id, CONFIG_FILE, STR("name: node1\n" PASSPHRASE));
@@ -469,12 +465,48 @@ static void restore_from_backup(void)
                   ""));
     NODE1->joined = true;
     machine_restart_service(NODE1);
+}
+
+static void restore_from_backup(void)
+{
+    nodes_add(false);
+    struct app app = {.primary = WORKER, .secondary = WORKER2};
+    restart_with_config(NODE1, PASSPHRASE);
+    app_start(&app);
+    UNTIL(owner_run_at(NODE1->id, "backup " BACKUP_FILE, NULL));
+    fail_over(&app);
+    machine_power_off(WORKER2);
+    task_sleep(2 * SECOND);
+    replace_control_plane();
     machine_power_on(WORKER);
     WITHIN(90, machine_is_ready(WORKER));
     WITHIN(90, app_has_phase(&app, REPLICATED_WAITING));
     THROUGHOUT(200, app_is_paused(&app));
     machine_power_on(WORKER2);
     WITHIN(90, app_is_healthy(&app) ?: unless(app_is_paused(&app), "it does not write"));
+}
+
+/* DRBD refuses a peer that is smaller, and the restored record has the former size. */
+static void restore_before_expansion(void)
+{
+    nodes_add(false);
+    struct app app = {.primary = WORKER, .secondary = WORKER2};
+    restart_with_config(NODE1, PASSPHRASE);
+    app_start(&app);
+    UNTIL(owner_run_at(NODE1->id, "backup " BACKUP_FILE, NULL));
+    EXPECT(owner_patch(app_claim_path(&app),
+                       "{\"spec\":{\"resources\":{\"requests\":{\"storage\":\"8Gi\"}}}}"));
+    WITHIN(20, equals(field(app_claim_path(&app), "status.capacity.storage"), "8Gi"));
+    WITHIN(20, app_is_healthy(&app));
+    replace_control_plane();
+    WITHIN(200, app_is_healthy(&app));
+    WITHIN(20, equals_number(json_path_i64(fetch(app.record), "spec.deviceBytes", 0),
+                             replicated_device_bytes(8 * GIB)));
+    lose_copy(&app, WORKER2);
+    machine_power_on(WORKER2);
+    WITHIN(400, app_is_healthy(&app) ?: equals_number(app.volume->full_syncs, 1));
+    EXPECT(equals_number(replicas_device_bytes(WORKER2->id, app.volume->name),
+                         replicated_device_bytes(8 * GIB)));
 }
 
 /* The survivor has missed the failover. */
@@ -521,6 +553,7 @@ const struct scenario replicated_operation_scenarios[] = {
     {"replicated/restore-in-place", FOUR_NODES, restore_in_place},
     {"replicated/restore-changes-nothing", FOUR_NODES, restore_changes_nothing},
     {"replicated/restore-from-backup", FOUR_NODES, restore_from_backup},
+    {"replicated/restore-before-expansion", FOUR_NODES, restore_before_expansion},
     {"replicated/quorum-recovery", FOUR_NODES, quorum_recovery},
     {0},
 };

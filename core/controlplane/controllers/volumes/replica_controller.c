@@ -147,6 +147,9 @@ static void check_secret(struct pass *x)
 
 static void grow(struct pass *x)
 {
+    const int64_t present = json_path_i64(x->record, "status.deviceBytes", 0);
+    if (present > json_path_i64(x->spec, "deviceBytes", 0)) /* the spec was restored */
+        json_set_i64(x->a, x->spec, "deviceBytes", present);
     const int64_t stated = storage_volume_size(x->volume), claimed = storage_claim_size(x->claim);
     const int64_t wanted = claimed > stated ? claimed : stated;
     if (wanted > json_path_i64(x->spec, "sizeBytes", 0)) {

@@ -142,6 +142,7 @@ static void complete_report(const struct replica *r, struct arena *a, struct jso
         json_set_cstr(a, report, "address", net_addr_format(&address, false, text));
     put_text(a, report, "peer", r->stored.peer);
     put_text(a, report, "message", message_of(r, a));
+    put_number(a, report, "deviceBytes", r->stored.device_bytes);
     put_number(a, report, "neededBytes", replica_needed_bytes(r));
     if (!syncing || !json_get(report, "outOfSyncBytes") ||
         replica_now_ms(r) - r->written_ms >= PROGRESS_MS)

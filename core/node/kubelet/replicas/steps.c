@@ -284,6 +284,8 @@ static bool prepare_join(struct replica *r, struct arena *a, const struct json *
                                        .id = strtoull(json_path_cstr(status, "epochID"), NULL, 16),
                                        .sole = d->step == REPLICA_STEP_PROMOTE,
                                        .device_bytes = json_path_i64(status, "deviceBytes", 0)};
+    if (state.device_bytes < r->stored.device_bytes)
+        state.device_bytes = r->stored.device_bytes;
     const bool starts_empty = d->create == REPLICA_REBUILD ||
                               (d->create == REPLICA_EMPTY && r->presence == REPLICA_ABSENT);
     /* The spec may have another peer already. */

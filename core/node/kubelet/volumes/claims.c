@@ -16,6 +16,8 @@
 #include "kube/volume/volume_backup.h"
 #include "kube/volume/volume_encryption.h"
 
+enum { REPLICA_WAIT_MS = 10 * 1000 }; /* for its creation or its move, without a warning */
+
 static const char *text_of(struct step *s, struct str text)
 {
     char *copy = arena_strndup(s->a, text.p, text.n);
@@ -210,7 +212,9 @@ void claims_set_up(struct step *s, struct volume *v, const struct json *source)
     if (storage_is_replicated(volume) && replicas_check_usable(s->pod->node, persistent, &err) < 0) {
         node_text_set(&v->persistent, persistent);
         s->pod->volumes->stale = true;
-        if (!v->recalled)
+        if (loop_realtime_ns(s->pod->node->loop) - s->pod->seen_ns < REPLICA_WAIT_MS * 1000000LL)
+            pod_wake_after(s->pod, REPLICA_WAIT_MS);
+        else if (!v->recalled)
             volume_fail(v, err.text);
         return;
     }
