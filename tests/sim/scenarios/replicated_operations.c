@@ -54,6 +54,7 @@ static void provisioning(void)
     app_await(&app);
     EXPECT(has_taken(since_ns, 1, 12) ?: equals_number(app.volume->full_syncs, 0));
     EXPECT(equals(field(app.record, "status.epoch"), "1"));
+    EXPECT(unless(matches(events_of("db-0"), "FailedMount"), "%s", events_of("db-0")));
     EXPECT(equals_number(replicas_device_bytes(NODE2->id, app.volume->name),
                          replicated_device_bytes(GIB)));
     EXPECT(owner_run("health"));
@@ -91,7 +92,7 @@ static void too_little_space(void)
     app_start(&(struct app){.name = "big", .size = "40Gi", .primary = NODE2, .secondary = NODE3});
     app_create(&(struct app){.size = "40Gi"});
     app_create(&(struct app){.name = "huge", .size = "100Gi"});
-    WITHIN(10, matches(events_of("huge-0"), "did not have enough free storage"));
+    WITHIN(10, matches(events_of("data-huge-0"), "two nodes.*did not have enough free storage"));
     WITHIN(10, has_one_warning("without enough free storage"));
     THROUGHOUT(300, has_one_warning(""));
     EXPECT(has_no_copy(NODE1, "pvc-"));

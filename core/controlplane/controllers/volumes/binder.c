@@ -14,8 +14,10 @@
 #include "lib/base/limits.h"
 #include "lib/base/str_buffer.h"
 #include "kube/client/free_volumes.h"
+#include "lib/codec/condition.h"
 #include "lib/codec/quantity.h"
 #include "lib/ipc/disable.h"
+#include "kube/volume/replicated.h"
 #include "kube/volume/volume_copy.h"
 
 #define COMPONENT "persistentvolume-controller"
@@ -163,27 +165,33 @@ static void index_unscheduled(const struct json *pod, void (*emit)(void *, const
         storage_index_pod_claims(pod, emit, arg);
 }
 
-static bool consumer(void *ret_name, struct object *o)
+static bool consumer(void *ret_pod, struct object *o)
 {
-    *(const char **)ret_name = o->name;
+    *(struct object **)ret_pod = o;
     return false;
-}
-
-static void wait_for_consumer(struct look *l)
-{
-    const char *pod = NULL;
-    cache_index_each(l->b->pods, "claim-unscheduled", l->key, consumer, &pod);
-    const char *message = pod ? arena_printf(l->a, "waiting for pod %s to be scheduled", pod)
-                              : "waiting for first consumer to be created before binding";
-    if (message)
-        binder_tell(l->b, l->p, l->claim, "Normal",
-                    pod ? "WaitForPodScheduled" : "WaitForFirstConsumer", message);
 }
 
 static void fail(struct look *l, const char *message)
 {
     if (message)
         binder_tell(l->b, l->p, l->claim, "Warning", "ProvisioningFailed", message);
+}
+
+static void wait_for_consumer(struct look *l, const struct json *class)
+{
+    struct object *pod = NULL;
+    cache_index_each(l->b->pods, "claim-unscheduled", l->key, consumer, &pod);
+    const struct json *tree = storage_class_replicates(class) ? object_read(pod, l->a) : NULL;
+    if (condition_is_false(tree, "PodScheduled")) {
+        fail(l, arena_printf(l->a, "the volume needs two nodes with room for it, and its pod %s cannot be scheduled: %s", pod->name,
+                             json_path_cstr(condition_find(tree, "PodScheduled"), "message")));
+        return;
+    }
+    const char *message = pod ? arena_printf(l->a, "waiting for pod %s to be scheduled", pod->name)
+                              : "waiting for first consumer to be created before binding";
+    if (message)
+        binder_tell(l->b, l->p, l->claim, "Normal",
+                    pod ? "WaitForPodScheduled" : "WaitForFirstConsumer", message);
 }
 
 /* Whoever provisions waits for these annotations, ours (local.c) as any other. */
@@ -275,7 +283,7 @@ static void look_for_any(struct look *l)
     if (give_default_class(l))
         return;
     if (delay && !storage_annotation(l->claim, STORAGE_SELECTED_NODE).n && !storage_is_local_clone(l->claim, class))
-        wait_for_consumer(l);
+        wait_for_consumer(l, class);
     else if (!name.n)
         binder_tell(l->b, l->p, l->claim, "Normal", "FailedBinding",
                     "no persistent volumes available for this claim and no storage class is set");
