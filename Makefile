@@ -465,7 +465,7 @@ link_simulator = mkdir -p $(@D) && echo '$(CC_ship) $(CPPFLAGS) $(CFLAGS) $(CFLA
     echo '$(call LINK_ship,$^)' >$@.link && $(call LINK_ship,$^)
 $(eval $(call archive,ship,obj/crypto,$(filter drivers/crypto/%,$(DRIVERS))))
 $(eval $(call archive,ship,obj/tls,$(TLS_DRIVERS)))
-SIM_BELOW := $(patsubst %,$(BUILD)/%.a,core_store core_net core_raft core_loop core_port core_codec core_base obj/crypto obj/fd)
+SIM_BELOW := $(patsubst %,$(BUILD)/%.a,core_store core_volume core_net core_raft core_loop core_port core_codec core_base obj/crypto obj/fd)
 $(BUILD)/sim/store_sim: $(SIM:%.c=$(BUILD)/obj/%.o) $(SIM_BELOW)
 	@$(link_simulator)
 check-sim: $(BUILD)/sim/store_sim

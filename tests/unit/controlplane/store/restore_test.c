@@ -218,7 +218,6 @@ static void the_records_of_replicated_volumes_are_reset(void **state)
 int main(void)
 {
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-#define T(the_records_of_replicated_volumes_are_reset) cmocka_unit_test_setup_teardown(the_records_of_replicated_volumes_are_reset, setup, teardown)
     const struct CMUnitTest tests[] = {
         T(the_state_is_there_and_history_is_gone),
         T(a_directory_with_a_store_is_refused),
@@ -227,6 +226,7 @@ int main(void)
         T(nor_one_that_a_failed_write_ends),
         T(nor_one_that_a_failed_sync_ends),
         T(memory_that_runs_out_is_an_error),
+        T(the_records_of_replicated_volumes_are_reset),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

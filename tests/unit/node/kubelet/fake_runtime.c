@@ -545,7 +545,7 @@ void fake_runtime_init(struct fake_runtime *rt, struct loop *loop)
         container_kill, container_remove, container_update, exec, exec, resize, session_close, dial,
         log_open, log_rotate, termination_open, volume_set, log_open, volume_room, volume_remove, host_path, image_pull, image_get,
         image_list, image_remove, image_load, NULL, NULL, usage, counters, rules_apply, network_setup, routes_apply, policy_apply, NULL,
-        NULL, volume_copy, disk_space, deleted_volume, NULL, NULL};
+        NULL, volume_copy, disk_space, deleted_volume, NULL, NULL, NULL};
     *rt = (struct fake_runtime){.loop = loop, .runtime = {&ops, rt}};
     rt->image_config = "{\"config\":{\"Entrypoint\":[\"/bin/app\"],\"Cmd\":[\"serve\"],\"Env\":[\"PATH=/bin\",\"COLOR=red\"],"
                        "\"WorkingDir\":\"/srv\",\"User\":\"app\"}}";
