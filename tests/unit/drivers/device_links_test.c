@@ -29,7 +29,7 @@ enum { DISK_BYTES = 1 << 20 };
 static char root[] = "/tmp/device-links-XXXXXX";
 static int old_root, blkid_status;
 
-/* These two replace tool.c. blkid recognizes nothing, and runs while /dev is locked. */
+/* These replace tool.c. blkid recognizes nothing, and runs while /dev is locked. */
 int tool_run(const char *const *argv, struct buf *output, struct err *err)
 {
     const int fd = open("/dev", O_RDONLY);
@@ -37,6 +37,11 @@ int tool_run(const char *const *argv, struct buf *output, struct err *err)
     assert_true(fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) < 0);
     close(fd);
     return blkid_status;
+}
+
+int tool_run_logged_into(const char *const *argv, struct buf *output, struct err *err)
+{
+    return tool_run(argv, output, err);
 }
 
 int tool_run_logged(const char *const *argv, struct err *err)
