@@ -83,12 +83,10 @@ static void find_panic(struct arena *a, int64_t since_s, char reason[REASON_BYTE
             read_panic(*path, reason);
 }
 
-bool crash_record_has_watchdog_reset(void)
+static bool watchdog_caused_reset(struct arena *a)
 {
-    CLEANUP_ARENA struct arena a;
-    arena_init(&a, ARENA_BYTES);
-    for (const char *const *dir = sysfs_list(&a, "/sys/class/watchdog/*"); *dir; dir++)
-        if (strtoul(sysfs_text(&a, *dir, "bootstatus"), NULL, 0) & WATCHDOG_CAUSED_RESET)
+    for (const char *const *dir = sysfs_list(a, "/sys/class/watchdog/*"); *dir; dir++)
+        if (strtoul(sysfs_text(a, *dir, "bootstatus"), NULL, 0) & WATCHDOG_CAUSED_RESET)
             return true;
     return false;
 }
@@ -103,6 +101,6 @@ void crash_record_find(int64_t since_s, struct buf *out)
         buf_puts(out, "the node hung, and the software watchdog restarted it");
     else if (reason[0])
         buf_printf(out, "kernel panic: %s", reason);
-    else if (crash_record_has_watchdog_reset())
+    else if (watchdog_caused_reset(&a))
         buf_puts(out, "the node hung, and the hardware watchdog restarted it");
 }

@@ -170,10 +170,6 @@ static void power_on(void)
             scenario->prepare();
     }
     STR_MUST_FORMAT(machine.boot_id, sizeof machine.boot_id, "boot-%d", ++world.boots);
-    struct str record = state_file("boot-record"), state, id;
-    if (str_split(&record, ' ', &state) && str_is(state, "r") && str_split(&record, ' ', &id))
-        STR_MUST_FORMAT(machine.unclean_id, sizeof machine.unclean_id, " " STR_FMT " ",
-                        STR_ARG(id));
     loader_boot();
     image_unpack_root();
     api_disconnect();

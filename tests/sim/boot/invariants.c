@@ -125,16 +125,14 @@ void check_reboot(bool restart)
 {
     const struct watchdog *hardware = &machine.watchdogs[HARDWARE_WATCHDOG];
     const bool has_watchdog =
-        hardware->timeout_ms || (!scenario->no_hardware_watchdog && !scenario->watchdog_off &&
-                                 !machine.fault && !has_defect(DEFECT_SYSTEM_IMAGE));
+        hardware->timeout_ms ||
+        (!scenario->no_hardware_watchdog && !machine.fault && !has_defect(DEFECT_SYSTEM_IMAGE));
     REQUIRE(!restart || !has_watchdog || hardware->due_ms, "the watchdog is not armed in reboot()");
     REQUIRE(machine.fault || !runtime_workload(),
             "the machine goes down without stopping its pods");
     REQUIRE((machine.fault && !machine.signal_lost) || !machine.workload_killed,
             "a pod is killed within its grace period");
     REQUIRE(machine.fault || machine.state_released, "the state partition is left mounted");
-    REQUIRE(machine.fault || !str_starts(state_file("boot-record"), STR("r")),
-            "a clean shutdown is not recorded");
     REQUIRE(!world.confirmed, "the machine restarts after it has confirmed a release");
 }
 
@@ -147,14 +145,8 @@ void check_running_node(void)
     REQUIRE(runtime_pod_count() == 1 ||
                 (world.stage == VERIFYING && loader_has_passed("keelson.arguments=trial")),
             "the probe pod is left after the trial");
-    REQUIRE(scenario->no_hardware_watchdog ||
-                !machine.watchdogs[HARDWARE_WATCHDOG].due_ms == scenario->watchdog_off,
-            "the node runs without its watchdog, or with one that is turned off");
-    REQUIRE(machine.fault || str_starts(state_file("boot-record"), STR("r")),
-            "a power cut would not be reported");
-    REQUIRE(world.fault || !machine.unclean_id[0] ||
-                str_find(state_file("unclean-shutdown"), str_of(machine.unclean_id)) >= 0,
-            "an unclean shutdown is not reported");
+    REQUIRE(scenario->no_hardware_watchdog || machine.watchdogs[HARDWARE_WATCHDOG].due_ms,
+            "the node runs without its watchdog");
     REQUIRE(disk_partition(disk_booted(), PARTITION_STATE, &state) &&
                 state.attributes == STATE_ATTRIBUTE_IN_USE,
             "the disk of a running node is not marked as in use, or is marked for a reset");

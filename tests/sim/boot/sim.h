@@ -85,7 +85,6 @@ struct scenario {
     bool flashed;       /* starts from the disk image, not from a node that has run */
     const char *config; /* added to keelson.yaml */
     bool no_hardware_watchdog, read_only_firmware, loader_misses_slot_b;
-    bool watchdog_off;        /* in `config` */
     bool read_only_variables; /* of the firmware */
     enum defect defect;       /* of NEW_VERSION */
     bool from_trial;          /* the faults begin with the boot of NEW_VERSION */
@@ -129,7 +128,6 @@ extern struct world {
 /* Zeroed at power-on. */
 extern struct machine {
     int64_t booted_ms, finished_ms, ready_ms;
-    char unclean_id[20]; /* " ID " of the boot before, if that ran and was not shut down */
     char boot_id[16], screen[4096], loader_entries[1024], command_line[128];
     bool on_trial, counted, frozen, dead_disk, has_drivers, has_softdog, state_released, serving,
         workload_killed;

@@ -4,7 +4,6 @@
 #include <unistd.h>
 
 #include "drivers/boot/crash_record.h"
-#include "drivers/boot/shutdown_record.h"
 #include "drivers/boot/sysfs.h"
 #include "kube/logs/log_files.h"
 #include "lib/base/log.h"
@@ -91,12 +90,10 @@ static int store_dump(struct arena *a, const struct dump *d, const char *directo
 
 /* The records are EFI variables, for which there is little room, so they are removed once they
  * are stored. Their names sort by time, and several boots may have left some. */
-static int collect(const char *state_dir, struct err *err)
+static int collect(const char *directory, struct err *err)
 {
     CLEANUP_ARENA struct arena a;
     struct dump dump = {0};
-    char directory[START_PATH];
-    STR_MUST_FORMAT(directory, sizeof directory, "%s/%s", state_dir, role_get(ROLE_LOG)->dir);
     arena_init(&a, ARENA_MAX_BYTES);
     const char *const *records = sysfs_list(&a, CRASH_RECORD_DIR "/dmesg-*");
     int rc = 0;
@@ -105,8 +102,6 @@ static int collect(const char *state_dir, struct err *err)
         add_record(&dump, sysfs_bytes(&a, CRASH_RECORD_DIR, sysfs_name(*path)), time_s);
         if (path[1] && llabs(file_time(FILE_HERE, path[1]) - time_s) <= DUMP_MAX_S)
             continue;
-        if (dump.number)
-            shutdown_record_cause(state_dir, SHUTDOWN_PANIC);
         rc = dump.number ? store_dump(&a, &dump, directory, err) : 0;
         dump = (struct dump){0};
     }
@@ -124,12 +119,10 @@ int setup_panic_record(struct setup *s, struct err *err)
 
 int setup_panic_log(struct setup *s, struct err *err)
 {
-    int rc = 0;
-    if (file_exists(FILE_HERE, CRASH_RECORD_DIR) && (rc = crash_record_mount(err)) == 0)
-        rc = collect(s->in.directory, err);
-    if (s->in.checked)
-        shutdown_record_cause(s->in.directory, crash_record_has_watchdog_reset()
-                                                   ? SHUTDOWN_WATCHDOG
-                                                   : SHUTDOWN_UNKNOWN);
-    return rc;
+    char journal[START_PATH];
+    STR_MUST_FORMAT(journal, sizeof journal, "%s/%s", s->in.directory, role_get(ROLE_LOG)->dir);
+    if (!file_exists(FILE_HERE, CRASH_RECORD_DIR))
+        return 0;
+    int rc = crash_record_mount(err);
+    return rc < 0 ? rc : collect(journal, err);
 }

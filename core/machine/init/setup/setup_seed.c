@@ -1,8 +1,6 @@
 /* The setup step that restores the random seed and the last known time. See setup.h. */
 #include <unistd.h>
 
-#include "drivers/boot/shutdown_record.h"
-#include "drivers/boot/sysfs.h"
 #include "kernel-glue/boot/machine.h"
 #include "lib/base/log.h"
 #include "lib/base/mem.h"
@@ -10,22 +8,14 @@
 #include "lib/port/file.h"
 #include "machine/init/setup/setup_int.h"
 
-enum { SEED_BYTES = 256, ARENA_BYTES = 1 << 20 };
-
-static void record_boot(const char *directory, struct str old_seed, struct str new_seed)
-{
-    CLEANUP_ARENA struct arena a;
-    arena_init(&a, ARENA_BYTES);
-    shutdown_record_running(directory, sysfs_text(&a, "/proc/sys/kernel/random", "boot_id"),
-                            old_seed, new_seed);
-}
+enum { SEED_BYTES = 256 };
 
 /* What the last boot saved goes into the pool, and at once there is a new one for
  * the next boot, so that none is used twice. The file's time is the clock's last known value. */
 int setup_seed(struct setup *s, struct err *err)
 {
     char seed[SEED_BYTES];
-    size_t n = 0;
+    size_t n;
     int dir_fd, rc;
     if ((rc = file_open_dir(FILE_HERE, s->in.directory, &dir_fd, err)) < 0)
         return rc;
@@ -39,8 +29,6 @@ int setup_seed(struct setup *s, struct err *err)
     }
     crypto_random(seed, sizeof seed);
     rc = file_write_atomic(dir_fd, "random-seed", str_make(seed, sizeof seed), 0600, err);
-    if (rc == 0)
-        record_boot(s->in.directory, str_make(old, n), str_make(seed, sizeof seed));
     file_reserve_spare(dir_fd, (uid_t)-1);
     mem_wipe(seed, sizeof seed);
     mem_wipe(old, sizeof old);

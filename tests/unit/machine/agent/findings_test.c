@@ -249,24 +249,6 @@ static void an_acknowledged_warning_is_a_note_until_the_disk_is_gone(void **stat
     assert_int_equal(json_count(report().notes), 0);
 }
 
-static void a_note_needs_no_acknowledgement_and_can_replace_a_problem(void **state)
-{
-    static const char *const steps[] = {
-        "{'reason':'UncleanShutdown','count':1}",
-        "{'reason':'UncleanShutdown','count':0,'acknowledged':true}",
-        "{'reason':'PowerLoss','count':1,'epoch':'a','acknowledged':true}",
-        "{'reason':'PowerLoss','count':1,'epoch':'b','acknowledged':true}",
-        "{'reason':'PowerLoss','count':0,'epoch':'b','acknowledged':true}"};
-    struct json *list = json_array_at(&arena, fake.status, "findings");
-    (void)state;
-    for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
-        assert_int_equal(health_findings_observe(&arena, list, tree("%s", steps[i]), 0) != NULL,
-                         i == 0);
-        assert_int_equal(json_count(report().problems), i == 0);
-        assert_int_equal(json_count(report().notes), i == 2 || i == 3);
-    }
-}
-
 static void a_full_list_drops_only_what_is_acknowledged(void **state)
 {
     struct json *list = json_new(&arena, JSON_ARRAY);
@@ -294,7 +276,6 @@ int main(void)
         TEST(a_disk_that_has_disappeared_counts_only_if_it_was_fixed),
         TEST(health_bounds_what_a_node_reports),
         TEST(an_acknowledged_warning_is_a_note_until_the_disk_is_gone),
-        TEST(a_note_needs_no_acknowledgement_and_can_replace_a_problem),
         TEST(a_full_list_drops_only_what_is_acknowledged),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
