@@ -9,11 +9,10 @@ import tempfile
 from pathlib import Path
 from typing import Callable
 
-from database_failover_long import NOBODY, programs
-
 import layers
 from pc import run
 from pods import Object, thing
+from postgres import NOBODY, programs
 from volume_backups import NAMESPACE, in_shop
 
 NAMES = "postgres", "sqlite"
