@@ -26,6 +26,8 @@ Mount = tuple[Object, Object]  # a volume source, and fields of its volumeMount
 KUBELET = "/var/lib/kubelet"
 PRIVILEGED = {"securityContext": {"privileged": True}}
 RESTARTABLE = "until [ -e /tmp/end ]; do sleep 0.2; done"
+# Only after its shell has exited, which the end of the container would kill.
+END = "(while kill -0 $$; do sleep 0.1; done; touch /tmp/end) >/dev/null 2>&1 &"
 
 
 def pod(name: str, script: str = "sleep 10000", *mounts: Mount, container: Object | None = None, **spec: Any) -> Object:
@@ -183,7 +185,7 @@ def missing_sources(h: hosts.Hosts) -> None:
     wait_ready(h, *mounts)
     for name, path in paths.items():
         path.rename(f"{path}.away")
-        inside(h, name, "touch /tmp/end &")
+        inside(h, name, END)
     for name, path in paths.items():
         waiting = wait_status(h, name, f"mount source: {path}")["containerStatuses"][0]["state"]["waiting"]
         same((waiting["reason"], path.exists()), ("CreateContainerError", False))
@@ -197,7 +199,7 @@ def bidirectional(h: hosts.Hosts) -> None:
     both = {"mountPropagation": "Bidirectional"}
     apply(h, pod("driver", RESTARTABLE, host(run, mountPath="/var/run", **both), host(run / "sub", mountPath="/var/run/sub", **both), container=PRIVILEGED))
     wait_ready(h, "driver")
-    inside(h, "driver", "cd /var/run; mkdir a sub/b; mount -t tmpfs a a; mount -t tmpfs b sub/b; touch /tmp/end &")
+    inside(h, "driver", "cd /var/run; mkdir a sub/b; mount -t tmpfs a a; mount -t tmpfs b sub/b; " + END)
     until(lambda: get(h, "pod", "driver")["status"]["containerStatuses"][0], lambda c: c["restartCount"] == 1 and c["ready"])
     same([m for m in mount_points(h) if m.startswith(str(run))], [f"{run}{below}" for below in ("", "/a", "/sub", "/sub/b")])
     on_node(h, f"mkdir {run}/c; mount -t tmpfs c {run}/c; echo later >{run}/c/file")
