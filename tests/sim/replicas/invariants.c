@@ -70,6 +70,11 @@ static const char *check_primaries(const struct world *w)
     return writers > 1 ? "two nodes can acknowledge writes" : NULL;
 }
 
+static bool is_empty(const struct drbd_model_copy *copy)
+{
+    return copy->exists && copy->ids.current == DRBD_MODEL_JUST_CREATED;
+}
+
 static const char *check_copies(const struct world *before, const struct world *w, unsigned n)
 {
     const struct node *node = &w->nodes[n];
@@ -82,8 +87,9 @@ static const char *check_copies(const struct world *before, const struct world *
         return "copies that are in sync differ";
     const bool beside_new = status.link > DRBD_CONNECTED && peer->out_of_sync & DRBD_MODEL_REST &&
                             before->nodes[node->peer].drbd.copy.out_of_sync & DRBD_MODEL_REST;
-    if (old->exists && copy->out_of_sync & ~old->out_of_sync & DRBD_MODEL_REST && !beside_new &&
-        !w->lost_copy && !w->forced)
+    const bool grows = copy->out_of_sync & ~old->out_of_sync & DRBD_MODEL_REST && !beside_new &&
+                       !is_empty(old) && !is_empty(&before->nodes[node->peer].drbd.copy);
+    if (old->exists && (grows || (is_empty(copy) && !is_empty(old))) && !w->lost_copy && !w->forced)
         return "all blocks are sent again";
     return NULL;
 }
