@@ -624,7 +624,7 @@ static void volume_restore_cells(struct printers_row *row, const struct json *o)
 
 static void replicated_volume_cells(struct printers_row *row, const struct json *o)
 {
-    struct buf copies;
+    CLEANUP_BUF struct buf copies = {0};
     char size[QUANTITY_TEXT];
     const struct quantity q = quantity_from_i64(json_path_i64(o, "spec.sizeBytes", 0), QUANTITY_BINARY_SI);
     quantity_format(&q, size);
