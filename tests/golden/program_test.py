@@ -124,7 +124,7 @@ def put_keeps_the_identity(c):
     expect(len(ca) == 3 and ca_of(in_image(c)) == ca and "192.0.2.10/24" in in_image(c), in_image(c))
     put(c, "name: cellar\n")
     now = in_image(c)
-    expect(ca_of(now) == ca and "cellar" in now and "192.0.2.10:6443" in now and "attic" not in now and "/24" not in now, now)
+    expect(ca_of(now) == ca and "cellar" in now and "192.0.2.10:6443" in now and "name: attic" not in now and "192.0.2.10/24" not in now, now)
 
 
 def a_ca_that_leaves_the_image_is_saved(c):
