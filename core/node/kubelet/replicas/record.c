@@ -193,7 +193,7 @@ static void key_fetched(void *ctx, const struct client_reply *reply)
                 "/" REPLICATED_SECRET_PREFIX "%s: %s",
                 r->name, reply->rc < 0 ? reply->message : "it has the wrong size");
     }
-    explicit_bzero(key, sizeof key);
+    mem_wipe(key, sizeof key);
     if (r->has_key)
         r->key_failure = (struct err){0};
     r->key_retry_ms =

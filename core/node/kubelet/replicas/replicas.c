@@ -70,7 +70,7 @@ void replica_free(struct replica *r)
     loop_defer(r->all->node->loop, &r->all->watch_task);
     mem_free(r->text);
     mem_free(r->directory);
-    explicit_bzero(r->key, sizeof r->key);
+    mem_wipe(r->key, sizeof r->key);
     mem_free(r);
 }
 
