@@ -207,14 +207,17 @@ def a_released_bios_boot_loader_starts_this_release_on_trial(m: Machine) -> None
 
 
 def its_encrypted_volumes_have_their_files(m: Machine) -> None:
-    volumes = Volumes(m.build / "keelson", m.kubeconfig())
-    volumes.check("secret", "banana")
-    volumes.check("bulk", "damson")
-    volumes.check_deleted("deleted", "cherry")
+    """The pod comes first: it waits until the node has opened the key of the data disk."""
     m.load_images("busybox")
     node = encrypted_volumes.Node(m.api())
     node.use("bulk")
     pods.same(node.run("bulk", "cat /v/folder/name-of-damson"), "content-of-damson\n")
+    m.api().delete("pod", "bulk")
+    pods.until(lambda: m.api().find("pod", "bulk"), lambda found: not found)
+    volumes = Volumes(m.build / "keelson", m.kubeconfig())
+    volumes.check("secret", "banana")
+    volumes.check("bulk", "damson")
+    volumes.check_deleted("deleted", "cherry")
 
 
 def overheating_stops_the_pods_of_the_upgraded_node(m: Machine) -> None:

@@ -22,6 +22,7 @@ for name in dev proc sys; do mount --rbind /$name $name; done
 exec chroot . /keelson container start --role control --listen 127.0.0.1:6443"""
 
 
+@incidents.allowed("control (was killed|ended with status)")
 def a_control_plane_that_cannot_start_is_named(host: dev_host.Host) -> None:
     root = host.dir / "container"
     with open(host.dir / "log", "w") as log:
@@ -29,23 +30,22 @@ def a_control_plane_that_cannot_start_is_named(host: dev_host.Host) -> None:
     try:
         inside = Path(f"/proc/{node.pid}/root")
         until(lambda: "the stored format is now" in (host.dir / "log").read_text() and (inside / "run/keelson-started").exists())
-        with incidents.allowed("control (was killed|ended with status)"):
-            files = [path for path in (inside / "var/lib/keelson/store").rglob("*") if path.is_file()]
-            assert files
-            for path in files:
-                path.write_bytes(b"damaged" * 1000)
-            os.kill(next(pid for pid in host.processes() if Path(f"/proc/{pid}/cmdline").read_text().startswith("keelson: control")), 9)
-            until(lambda: "control ended with status" in (host.dir / "log").read_text())
-            wait = subprocess.Popen(["chroot", inside, "/keelson", "container", "wait", "--kubeconfig", "/var/lib/keelson/admin.kubeconfig"],
-                                    stderr=subprocess.PIPE, text=True)
-            try:
-                assert wait.stderr and select.select([wait.stderr], [], [], DEADLINE)[0], "it says nothing"
-                said = wait.stderr.readline()
-                print("#", said, end="")
-                assert said.startswith("Warning: the process control failed: exit status"), said
-            finally:
-                wait.terminate()
-                wait.communicate()
+        files = [path for path in (inside / "var/lib/keelson/store").rglob("*") if path.is_file()]
+        assert files
+        for path in files:
+            path.write_bytes(b"damaged" * 1000)
+        os.kill(next(pid for pid in host.processes() if Path(f"/proc/{pid}/cmdline").read_text().startswith("keelson: control")), 9)
+        until(lambda: "control ended with status" in (host.dir / "log").read_text())
+        wait = subprocess.Popen(["chroot", inside, "/keelson", "container", "wait", "--kubeconfig", "/var/lib/keelson/admin.kubeconfig"],
+                                stderr=subprocess.PIPE, text=True)
+        try:
+            assert wait.stderr and select.select([wait.stderr], [], [], DEADLINE)[0], "it says nothing"
+            said = wait.stderr.readline()
+            print("#", said, end="")
+            assert said.startswith("Warning: the process control failed: exit status"), said
+        finally:
+            wait.terminate()
+            wait.communicate()
     finally:
         node.terminate()
         node.wait(DEADLINE)
