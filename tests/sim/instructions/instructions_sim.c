@@ -238,7 +238,9 @@ static const char *has_kubeconfig(void *ctx)
 
 static void start_node(const char *program)
 {
-    world_init(&(struct world_options){.program = program, .call = containers_call});
+    /* With a small window, a list takes 40 % more. */
+    world_init(&(struct world_options){
+        .program = program, .window_bytes = 1 << 20, .call = containers_call});
     world_start(NODE, ARGV("keelson", "run", "--data", DATA_DIR, "--listen", "0.0.0.0:6443"));
     task_await(PATIENCE_S, has_kubeconfig, NULL);
     for (int i = 0; i < CLIENTS; i++)

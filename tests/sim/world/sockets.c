@@ -182,6 +182,7 @@ static void stream_changed(int machine, void *file, int64_t at_ns)
 void sockets_init(void)
 {
     kernel.streams = streams_new(prng_next(&sim.entropy), &sim.now_ns);
+    streams_window(kernel.streams, kernel.options.window_bytes);
     streams_on_change(kernel.streams, stream_changed);
 }
 

@@ -53,6 +53,7 @@ struct streams {
     struct prng prng;
     int64_t delay_ns;
     unsigned loss_percent;
+    size_t window;
     struct host hosts[STREAMS_HOSTS];
     struct end *fds[FDS];
     bool cut[STREAMS_HOSTS][STREAMS_HOSTS], lossy;
@@ -110,7 +111,7 @@ static struct end *end_new(struct streams *s, int host, int other_host, uint16_t
         i++;
     assert(e && i < FDS);
     *e = (struct end){.host = host, .other_host = other_host, .fd = FD_FIRST + i, .port = port,
-                      .reset_ns = NEVER, .window = (size_t)4096 << 4 * prng_below(&s->prng, 3)};
+                      .reset_ns = NEVER, .window = s->window ?: (size_t)4096 << 4 * prng_below(&s->prng, 3)};
     s->fds[i] = e;
     list_push_back(&s->hosts[host].ends, &e->link);
     return e;
@@ -480,6 +481,11 @@ void streams_cut(struct streams *s, int from, int to, bool cut)
 void streams_delay(struct streams *s, int64_t one_way_ns)
 {
     s->delay_ns = one_way_ns;
+}
+
+void streams_window(struct streams *s, size_t bytes)
+{
+    s->window = bytes;
 }
 
 void streams_lossy(struct streams *s, bool lossy)

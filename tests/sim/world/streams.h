@@ -44,6 +44,8 @@ void streams_cut(struct streams *s, int from, int to, bool cut);
 void streams_delay(struct streams *s, int64_t one_way_ns); /* added between any two hosts */
 void streams_lossy(struct streams *s, bool lossy);
 void streams_lose(struct streams *s, unsigned percent); /* of the packets between any two hosts */
+/* The receive window of new connections. By default each draws 4 KiB, 64 KiB or 1 MiB. */
+void streams_window(struct streams *s, size_t bytes);
 /* A host without connections gets the address 10.0.0.octet. */
 void streams_move(struct streams *s, int host, uint8_t octet);
 /* The power goes, before the processes there are taken down: nobody is told. Or it is back. */

@@ -24,6 +24,7 @@ enum { WORLD_MACHINES = 7, WORKSTATION = WORLD_MACHINES - 1, WORLD_INODES = 1 <<
 /* The callbacks are optional, and must neither block nor end a process. */
 struct world_options {
     const char *program; /* the real path of the static PIE that all processes execute */
+    size_t window_bytes; /* of each TCP connection; 0: drawn for each */
     long (*call)(int machine, int operation, void *argument); /* serves world_call of guest.h */
     void (*log)(int machine, const char *line); /* output of world_start's processes */
     /* Not called at a power cut. A process that crashes fails the run instead. */
