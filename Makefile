@@ -255,7 +255,8 @@ $(ZONES):
 TOOLS := $(DEPS)/tools-$(call sum,image/tools.lock image/libraries/tools.mk $(wildcard image/libraries/config/drbd/*) $(HARDENING_FILES))
 $(TOOLS): | $(LIBRARIES)
 	+@flock $(DEPS)/.tools-lock sh -c 'test -d $@ || { $(MAKE) -s -f image/libraries/tools.mk DEPS=$(DEPS) OUT=$@-new && mv $@-new $@; }'
-FIRMWARE_amd64 := firmware-realtek firmware-misc-nonfree firmware-bnx2 firmware-bnx2x firmware-qlogic \
+# Intel's Bluetooth firmware is in firmware-iwlwifi.
+FIRMWARE_amd64 := firmware-realtek firmware-misc-nonfree firmware-iwlwifi firmware-mediatek firmware-bnx2 firmware-bnx2x firmware-qlogic \
     firmware-intel-misc firmware-intel-graphics firmware-amd-graphics intel-microcode amd64-microcode
 FIRMWARE_arm64 := firmware-realtek firmware-misc-nonfree
 FIRMWARE_PACKAGES ?= $(FIRMWARE_$(ARCH))

@@ -54,7 +54,7 @@ release-architecture:
 
 # The limit is for the standard image; an owner may add any drivers.
 IMAGE_MAX_BYTES := $(if $(MODULES)$(FIRMWARE)$(MICROCODE)$(filter-out $(FIRMWARE_$(ARCH)),$(FIRMWARE_PACKAGES)),,\
-    $(if $(filter amd64,$(ARCH)),80000000))
+    $(if $(filter amd64,$(ARCH)),110000000))
 # Nearly all of the content is compressed already, so a higher level gains little.
 $(IMAGES): $(ARTIFACT)%.xz: $(BUILD)/keelson%
 	@xz -1 -T1 <$< >$@

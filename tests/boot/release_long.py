@@ -49,7 +49,7 @@ def sums(path: Path) -> dict[str, str]:
 
 
 def build(tmp: Path) -> None:
-    """make release writes and lists every file, and the amd64 image is under 90 MB"""
+    """make release writes and lists every file, and the amd64 image is under 110 MB"""
     BUILD.mkdir(exist_ok=True)
     BLOCKS_RUN.write_text("")
     run("openssl", "genpkey", "-algorithm", "ed25519", "-out", KEY)
@@ -63,7 +63,7 @@ def build(tmp: Path) -> None:
     run("cmp", BUILD / f"{NAME}.tar", FILES / f"{NAME}-{ARCHS[0]}.tar")
     for name in sorted(wanted):
         print(f"# {(FILES / name).stat().st_size:10} {name}")
-    assert "amd64" not in ARCHS or (FILES / f"{NAME}-amd64.img.xz").stat().st_size < 90_000_000
+    assert "amd64" not in ARCHS or (FILES / f"{NAME}-amd64.img.xz").stat().st_size < 110_000_000
     assert subprocess.run(["grep", "-rqF", KEY.read_text().splitlines()[1], FILES]).returncode == 1, "the private key is in the release"
 
 

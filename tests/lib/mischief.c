@@ -4,26 +4,32 @@
  *   zombies N        N double forks           bomb             every process forks while it can
  *   exchange A B     swaps two names for ever huge N           maps and touches N pages of 2 MiB
  *   files PID N      its RLIMIT_NOFILE        kill-at PID N    kills it before its Nth step
+ *   socket F P       a raw one; exits with errno
+ *   slcan            makes a terminal a CAN interface
  */
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE
 #endif
+#include <errno.h>
 #include <fcntl.h>
+#include <net/if.h>
 #include <sched.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/ptrace.h>
 #include <sys/resource.h>
+#include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/user.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { EXCHANGE = 2, STACK_BYTES = 16384, ON_ENTRY = -38 /* ENOSYS, in rax */ };
+enum { EXCHANGE = 2, SLCAN = 17, STACK_BYTES = 16384, ON_ENTRY = -38 /* ENOSYS, in rax */ };
 
 /* With the parent's memory, which is many times quicker under emulation. */
 static int beget(void *stack)
@@ -125,6 +131,10 @@ int main(int argc, char **argv)
             return 1;
     if (strcmp(verb, "zombies") == 0)
         return zombies(first);
+    if (strcmp(verb, "socket") == 0)
+        return socket((int)first, SOCK_RAW, (int)second) < 0 ? errno : 0;
+    if (strcmp(verb, "slcan") == 0)
+        return ioctl(posix_openpt(O_RDWR), TIOCSETD, &(int){SLCAN}) < 0 || !if_nametoindex("can0");
     if (strcmp(verb, "huge") == 0)
         return huge(first);
     if (strcmp(verb, "files") == 0)
