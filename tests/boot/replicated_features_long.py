@@ -221,7 +221,8 @@ def only_the_peer_connects(c: Cluster) -> None:
     """The primary listens while its peer is cut off. That peer's own attempt shows that the others' would succeed."""
     volume = create(c, "private")
     primary, secondary, third = volume.roles()
-    address = next(copy["address"] for copy in volume.record()["status"]["copies"] if copy["node"] == primary)
+    addresses = {copy["node"]: copy["address"] for copy in volume.record()["status"]["copies"]}
+    address = addresses[primary]
     c.api().apply(*(pods.pod(f"on-{node}", nodeName=node) for node in c.nodes))
     pods.wait_ready(c, *(f"on-{node}" for node in c.nodes))
     c.cut(primary, secondary)
@@ -235,8 +236,9 @@ def only_the_peer_connects(c: Cluster) -> None:
     c.heal()
     volume.wait_healthy()
     attempt = f"timeout 3 nc {address} {volume.port} 2>&1 || true"  # no one listens now
-    assert "refused" in c.on(secondary, attempt)
-    same([c.on(third, attempt), *(pods.inside(c, f"on-{node}", attempt) for node in c.nodes)].count(c.on(secondary, attempt)), 0)
+    route = f"{address}/32 via {c.host(primary).address} src {addresses[secondary]}"  # nc cannot choose its address
+    assert "refused" in c.on(secondary, f"ip route add {route}; {attempt}; ip route del {route}")
+    assert "refused" not in c.on(third, attempt) + "".join(pods.inside(c, f"on-{node}", attempt) for node in c.nodes)
 
 
 def the_pod_of_a_deployment_fails_over(c: Cluster) -> None:
