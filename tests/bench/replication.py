@@ -28,12 +28,12 @@ BY_HAND = "/host/state/by-hand"
 # BusyBox has neither O_DSYNC nor loop devices with direct I/O.
 TOOLS = "dd", "losetup"
 ATTACH = f"""set -e; mkdir {BY_HAND}; cd {BY_HAND}; fallocate -l 1G data; fallocate -l 1M metadata
-alias host='chroot /host' setup='chroot /host /system/sbin/drbdsetup-84'
+setup() {{ chroot /host /system/sbin/drbdsetup-84 "$@"; }}
 for loop in 100:data 101:metadata; do
     [ -e /dev/loop${{loop%:*}} ] || mknod /dev/loop${{loop%:*}} b 7 ${{loop%:*}}
     /tools/losetup --direct-io=on /dev/loop${{loop%:*}} ${{loop#*:}}
 done
-host /system/sbin/drbdmeta --force - v08 /dev/loop101 flex-external create-md
+chroot /host /system/sbin/drbdmeta --force - v08 /dev/loop101 flex-external create-md
 setup new-resource by-hand; setup new-minor by-hand 1 0; setup attach 1 /dev/loop100 /dev/loop101 flexible
 setup connect by-hand ipv4:OWN:7789 ipv4:PEER:7789 --protocol=C"""
 PROMOTE = """set -e; until grep -q ' 1: cs:Connected' /proc/drbd; do sleep 1; done

@@ -55,8 +55,7 @@ class DebianGuest:
         needs = ", ".join(command("dpkg-deb", "-f", *glob.glob(f"{UNPACKED}/{name}/*.deb"), "Depends") for name in (*ENGINES, *LOCK_DAEMONS))
         fresh_root.make(str(self.root), *INSTALLED, *packages, *re.findall(r"(?:^|, )(lib[^ ,\n]+)", needs))
         for name in (*ENGINES, "kernel"):
-            command("sh", "-c", 'tar -C "$0" --exclude="*.deb" --exclude=podman-remote -c . | tar -C "$1" --keep-directory-symlink -x',
-                    f"{UNPACKED}/{name}", self.root)
+            self.unpack(name)
         for name, program in LOCK_DAEMONS.items():
             command("install", "-D", "-t", self.root / "opt", f"{UNPACKED}/{name}/{program}")
         for name, text in UNITS.items():
@@ -66,12 +65,24 @@ class DebianGuest:
         self.write("etc/resolv.conf", "")
         command("chroot", self.root, "systemd-sysusers", "--inline", "u messagebus", "u _rpc")
 
+    def unpack(self, package: str, below: str = "") -> None:
+        """One that image/prerequisites has fetched."""
+        (self.root / below).mkdir(parents=True, exist_ok=True)
+        command("sh", "-c", 'tar -C "$0" --exclude="*.deb" --exclude=podman-remote -c . | tar -C "$1" --keep-directory-symlink -x',
+                f"{UNPACKED}/{package}", self.root / below)
+
     def write(self, path: str, text: str) -> None:
         (self.root / path).parent.mkdir(parents=True, exist_ok=True)
         (self.root / path).write_text(text)
 
     def boot(self, kernel_arguments: str = "") -> None:
+        self.make_disk()
+        self.launch(f"user,hostfwd=tcp:127.0.0.1:{self.api_port}-:16443", kernel_arguments)
+
+    def make_disk(self) -> None:
         command("mke2fs", "-q", "-t", "ext4", "-O", "^has_journal", "-d", self.root, self.dir / "disk", "4G")
+
+    def launch(self, nic: str, kernel_arguments: str = "") -> None:
         incidents.watch(f"{self.dir}/console")
         self.line, theirs = socket.socketpair()
         self.line.settimeout(240)
@@ -81,7 +92,7 @@ class DebianGuest:
              "root=/dev/nvme0n1 rootwait rw init=/lib/systemd/systemd systemd.unit=test.target console=ttyS0 quiet panic=-1 no_timer_check "
              f"{emulation.KERNEL_ARGUMENTS} {kernel_arguments} cryptomgr.notests systemd.journald.forward_to_console=1 " + " ".join(f"systemd.mask={name}.service" for name in SLOW),
              "-drive", f"file={self.dir}/disk,format=raw,if=none,id=disk,cache=unsafe", "-device", "nvme,drive=disk,serial=root",
-             "-nic", f"user,model=virtio-net-pci,hostfwd=tcp:127.0.0.1:{self.api_port}-:16443",
+             "-nic", f"{nic},model=virtio-net-pci",
              "-serial", f"file:{self.dir}/console", "-chardev", f"socket,id=shell,fd={theirs.fileno()}", "-serial", "chardev:shell"],
             stdin=subprocess.DEVNULL, pass_fds=[theirs.fileno()])
         theirs.close()

@@ -77,9 +77,9 @@ class Cluster(Appliances):
     power_loss = True
     registry: layers.Registry
 
-    def __init__(self, data_disk_mib: int = 0, seed: int = 1, config: str = "") -> None:
+    def __init__(self, data_disk_mib: int = 0, seed: int = 1, config: str = "", count: int = 3, control: int = 3) -> None:
         """With a size, each node has the data disk `bulk`."""
-        super().__init__(3, control=3, config=config + (DATA_DISK if data_disk_mib else ""))
+        super().__init__(count, control=control, config=config + (DATA_DISK if data_disk_mib else ""))
         self.data_disk_mib = data_disk_mib
         self.random = random.Random(seed)
         self.started: dict[str, float] = {}
@@ -97,7 +97,7 @@ class Cluster(Appliances):
     def boot(self) -> None:
         self.up()
         api = self.api()
-        until(lambda: api.table("members").count("Voter"), lambda followers: followers == 2)
+        until(lambda: api.table("members").count("Voter"), lambda followers: followers == len(self.controls) - 1)
         for node in self.nodes:
             api.wait_condition("node", node)
         files = layers.tar({name: Path(path).read_bytes() for name, path in self.inspector_files().items()})
@@ -118,7 +118,7 @@ class Cluster(Appliances):
     # ---- looking ----
     def steady_node(self) -> str:
         """The one that is least cut off, and has run for longest."""
-        return min(filter(self.is_running, self.nodes), key=lambda node: (sum(node in pair for pair in self.lost), self.started[node]))
+        return min(filter(self.is_running, self.controls), key=lambda node: (sum(node in pair for pair in self.lost), self.started[node]))
 
     def api(self, node: str = "") -> Api:
         return super().api(node or self.steady_node())
@@ -228,8 +228,8 @@ class Volume:
         """The primary, the secondary and the third node."""
         record = self.record()
         holders = [copy["node"] for copy in record["spec"]["copies"]]
-        primary, secondary, third = sorted(self.c.nodes, key=lambda node: (node != record["status"]["primary"], node not in holders))
-        return primary, secondary, third
+        primary, secondary, *others = sorted(self.c.nodes, key=lambda node: (node != record["status"]["primary"], node not in holders))
+        return primary, secondary, others[0] if others else ""
 
     def wait_phase(self, phase: str, message: str = "", seconds: float = DEADLINE) -> Object:
         return dict(until(lambda: self.record()["status"], lambda status: status["phase"] == phase and message in status.get("message", ""),
