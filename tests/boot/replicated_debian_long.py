@@ -108,7 +108,7 @@ def an_isolated_host_loses_the_volume(s: Site) -> None:
 
 def the_host_shuts_down_as_the_primary_and_returns(s: Site) -> None:
     s.move_to(HOST)
-    s.debian.sh("systemctl poweroff --no-block")
+    s.debian.line.sendall(b"systemctl start --no-block --job-mode=replace-irreversibly poweroff.target\n")
     s.host(HOST).process.wait(SECONDS)
     s.writes.wait_written(APPLIANCE, seconds=SECONDS)
     s.start(HOST)
