@@ -13,6 +13,7 @@
 /* No such program exists, so each call of a handler fails, and a suspension lasts. */
 #define NO_HELPER "disabled"
 #define MODULE    "/sys/module/drbd"
+#define HELPER    MODULE "/parameters/usermode_helper"
 #define NEEDS_8_4 "this host has DRBD 9; remove it, so that the kernel's own module is used"
 
 enum { LINE_BYTES = 1024, WORDS_MAX = 32, OUTPUT_BYTES = 16 * 1024 };
@@ -101,7 +102,16 @@ static bool is_in_initial_namespaces(void)
 bool replica_host_has_own_module(void)
 {
     return is_in_initial_namespaces() && starts_with(MODULE "/version", "8.4.") &&
-           starts_with(MODULE "/parameters/usermode_helper", NO_HELPER "\n");
+           starts_with(HELPER, NO_HELPER "\n");
+}
+
+/* Without one, it has two short lines. */
+static bool has_devices(void)
+{
+    char text[128];
+    size_t n;
+    return file_read(FILE_HERE, "/proc/drbd", text, sizeof text, &n, NULL) < 0 ||
+           strstr(text, " cs:");
 }
 
 /* NULL if there is none. */
@@ -113,11 +123,12 @@ static const char *find_obstacle(const struct replica_job *job)
         return "this host uses DRBD itself; remove /etc/drbd.d/*.res, or use other nodes";
     if (replica_host_has_own_module())
         return NULL;
+    if (starts_with(MODULE "/version", "8.4."))
+        return has_devices() ? "this host uses DRBD itself; remove the devices in /proc/drbd, or "
+                               "use other nodes"
+                             : NULL;
     if (file_exists(FILE_HERE, "/proc/drbd"))
-        return starts_with(MODULE "/version", "8.4.")
-                   ? "the module drbd is loaded with a usermode_helper; if the host does not use "
-                     "it, run rmmod drbd"
-                   : NEEDS_8_4;
+        return NEEDS_8_4;
     if (replica_host_run(job, NULL, "modprobe -n drbd") < 0)
         return "the kernel lacks the module drbd; install the running kernel's extra modules";
     return replica_host_run(job, NULL, "modprobe -n drbd_transport_tcp") == 0 ? NEEDS_8_4 : NULL;
@@ -135,13 +146,15 @@ int replica_host_check(const struct replica_job *job)
     return obstacle ? err_set(job->err, E_UNSUPPORTED, "%s", obstacle) : 0;
 }
 
-/* minor_count only sizes the pools of pages. Loading is checked afterwards too, because another
- * program may have been faster. */
+/* minor_count only sizes the pools of pages. The module may be loaded already: Debian's drbd-utils
+ * has that done at each boot. */
 int replica_host_load_module(const struct replica_job *job)
 {
     int rc = replica_host_check(job);
-    if (rc < 0 || file_exists(FILE_HERE, "/proc/drbd"))
+    if (rc < 0 || replica_host_has_own_module())
         return rc;
-    rc = replica_host_run(job, NULL, "modprobe drbd minor_count=1 usermode_helper=" NO_HELPER);
-    return rc < 0 ? rc : replica_host_check(job);
+    if ((rc = replica_host_run(job, NULL, "modprobe drbd minor_count=1")) < 0 ||
+        (rc = replica_host_check(job)) < 0)
+        return rc;
+    return file_put(HELPER, NO_HELPER, job->err);
 }

@@ -46,7 +46,7 @@ enum {
 
 enum replica_action {
     /* Uses no other member, and starts no process. streams->out is the text of /proc/drbd
-     * (drbd_status.h); it is empty unless Keelson has loaded the module. */
+     * (drbd_status.h); it is empty unless Keelson has taken the module into use. */
     REPLICA_STATUS,
     /* streams->out is a file of enum replica_field. With `undelete`, a deleted volume of that name
      * is restored first (deleted_volume.h). Refills holes in `data`. Loads no module.
