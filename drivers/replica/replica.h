@@ -5,11 +5,16 @@
 #ifndef DRIVERS_REPLICA_REPLICA_H
 #define DRIVERS_REPLICA_REPLICA_H
 
+#include <signal.h>
+
 #include "drivers/volume/local.h"
 #include "lib/base/buf.h"
 #include "lib/port/replica.h"
 
 enum { REPLICA_OUTPUT_MAX_BYTES = 1024 * 1024 };
+/* Precedes SIGKILL for a child of the runtime that uses a device, to tell the runtime why it ends.
+ */
+#define REPLICA_RELEASE_SIGNAL SIGUSR2
 
 struct replica_job {
     const struct replica_call *call;

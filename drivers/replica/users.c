@@ -72,6 +72,8 @@ static int kill_processes(const struct replica_job *job, bool also_for_mounts)
                              (also_for_mounts && is_container_with_mount(job, pid, buffer));
         if (!is_user || is_spared(job, pid, buffer))
             continue;
+        if (status_number(pid, "\nPPid:", buffer) == job->runtime)
+            (void)!process_signal(pidfd, REPLICA_RELEASE_SIGNAL);
         if (process_signal(pidfd, SIGKILL) == 0)
             count++;
         else if (errno != ESRCH)

@@ -16,6 +16,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "drivers/replica/replica.h"
 #include "drivers/runtime/shim_msg.h"
 #include "kernel-glue/abi/process.h"
 #include "lib/base/assert.h"
@@ -31,7 +32,7 @@ struct worker {
     struct loop_fd watch;
     struct loop_timer deadline;
     int pidfd, socket, check_ms;
-    enum { RUNNING, KILLED, STUCK } state;
+    enum { RUNNING, RELEASED, KILLED, STUCK } state;
     uint64_t progress;
     unsigned idle_checks; /* since it last changed */
     struct worker_output *out;
@@ -156,7 +157,9 @@ static void report(const struct worker *w)
 {
     const bool finished = __atomic_load_n(&w->out->finished, __ATOMIC_ACQUIRE);
     struct worker_output out = *w->out;
-    if (!finished) {
+    if (!finished && w->state == RELEASED) {
+        out.rc = err_set(&out.err, E_UNAVAILABLE, "this node has given up the replicated volume");
+    } else if (!finished) {
         err_clear(&out.err);
         out.rc = w->state == RUNNING ? -E_INTERNAL
                  : out.path[0]       ? not_responding(&out.err, out.path)
@@ -180,6 +183,8 @@ static void exited(void *ctx, unsigned events)
     (void)events;
     if (process_reap(w->pidfd, &code, &sig) == PROCESS_RUNNING)
         return;
+    if (sig == REPLICA_RELEASE_SIGNAL && w->state == RUNNING)
+        w->state = RELEASED;
     if (code && w->state == RUNNING)
         exit_log("a worker process", code, sig, "");
     if (w->state != STUCK)

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "drivers/loop/epoll.h"
+#include "drivers/replica/replica.h"
 #include "drivers/runtime/worker.h"
 #include "tests/lib/needs.h"
 #include "tests/lib/waiting.h"
@@ -157,6 +158,21 @@ static void waiting_for_a_worker_that_progresses_is_progress(void **state)
     assert_int_equal(result_of(&waiter), 0);
 }
 
+static int be_released(void *ctx, struct worker_output *out)
+{
+    const struct job *j = ctx;
+    (void)out;
+    return write(j->ends[1], "", 1) == 1 ? kill(getpid(), REPLICA_RELEASE_SIGNAL) : -E_IO;
+}
+
+static void the_release_of_a_replicated_volume_is_no_crash(void **state)
+{
+    struct job job = {0};
+    (void)state;
+    start(&job, be_released);
+    assert_int_equal(result_of(&job), -E_UNAVAILABLE);
+}
+
 int main(void)
 {
     if (needs_skip("worker_test", NEED_CLONE3))
@@ -165,6 +181,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(only_a_step_that_takes_too_long_ends_the_work),
         T(waiting_for_a_worker_that_progresses_is_progress),
+        T(the_release_of_a_replicated_volume_is_no_crash),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
