@@ -36,8 +36,7 @@ static int check_needed(const struct promotion *p, const struct json *record, st
         return err_set(err, E_CONFLICT,
                        "node %s has not reported its copy of %s: start it, and try again", p->node,
                        p->word);
-    if (cstr_eq(state, replica_state_name(REPLICA_MISSING)) ||
-        cstr_eq(state, replica_state_name(REPLICA_UNAVAILABLE)))
+    if (replicated_is_absent(report) || cstr_eq(state, replica_state_name(REPLICA_UNAVAILABLE)))
         return err_set(err, E_CONFLICT, "node %s has no usable copy of %s: it is %s%s%s", p->node,
                        p->word, state, message[0] ? ": " : "", message);
     return 0;

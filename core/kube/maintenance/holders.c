@@ -126,6 +126,7 @@ void maintenance_set_limits(struct maintenance *m, const struct json *upgrade_sp
                              ? strtoll(json_cstr(max), NULL, 10) * worker_count / 100
                              : json_i64(max, 1);
     m->allow_quorum_loss = json_path_bool(upgrade_spec, "allowQuorumLoss", false);
+    m->skips_drain = json_path_bool(upgrade_spec, "drain.skip", false);
 }
 
 void maintenance_add_upgrade(struct maintenance *m, const struct json *upgrade)

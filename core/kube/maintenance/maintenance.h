@@ -56,6 +56,7 @@ struct maintenance_copy {
     const char *node, *peer;
     const char *disk_id; /* "": the system disk */
     bool last;           /* by the record alone */
+    bool repairs_peer;   /* the other copy reports that it is catching up */
 };
 
 struct maintenance {
@@ -75,6 +76,7 @@ struct maintenance {
     /* From the running Upgrade. */
     int64_t max_unavailable; /* below 1 means 1 */
     bool allow_quorum_loss;
+    bool skips_drain; /* so a last current copy holds it up only during a repair */
 };
 
 /* ---- holders.c ---- */

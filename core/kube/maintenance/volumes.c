@@ -4,14 +4,6 @@
 
 enum { NAMES_MAX = 3 };
 
-/* The record learns of a lost peer only from an epoch, which a volume without a pod may not get. */
-static bool is_last(const struct json *record, struct str node)
-{
-    return replicated_is_last_copy(record, node) ||
-           (replicated_is_current(record, node) &&
-            !str_is(json_path_str(record, "status.phase"), REPLICATED_HEALTHY));
-}
-
 void maintenance_add_volume(struct maintenance *m, const struct json *record)
 {
     struct arena *a = m->arena;
@@ -23,14 +15,17 @@ void maintenance_add_volume(struct maintenance *m, const struct json *record)
                                      json_path_cstr(spec, "claim.name"));
     for (const struct json *c = json_first(json_get(spec, "copies")); c; c = c->next) {
         const struct str node = json_path_str(c, "node");
-        const struct maintenance_copy copy = {.next = m->copies,
-                                              .volume = volume,
-                                              .claim = claim,
-                                              .node = arena_str(a, node).p,
-                                              .peer = arena_str(a, replicated_peer(record, node)).p,
-                                              .disk_id =
-                                                  arena_strdup(a, json_path_cstr(c, "diskID")),
-                                              .last = is_last(record, node)};
+        const struct str peer = replicated_peer(record, node);
+        const struct maintenance_copy copy = {
+            .next = m->copies,
+            .volume = volume,
+            .claim = claim,
+            .node = arena_str(a, node).p,
+            .peer = arena_str(a, peer).p,
+            .disk_id = arena_strdup(a, json_path_cstr(c, "diskID")),
+            .last = replicated_is_last_copy(record, node),
+            .repairs_peer =
+                str_is(json_path_str(replicated_report(record, peer), "state"), "Syncing")};
         struct maintenance_copy *stored = arena_alloc(a, sizeof *stored);
         if (a->failed)
             return;
@@ -81,24 +76,34 @@ const char *maintenance_last_copies(const struct maintenance *m, const char *nod
     return describe(m, HAS_LAST_COPY, &last, "");
 }
 
+static const char *consequence_of(const struct maintenance *m, enum maintenance_cause cause)
+{
+    if (cause & (MAINTENANCE_REBOOT | MAINTENANCE_SHUTDOWN))
+        return ": no pod can use that data while the node is down";
+    if (cause != MAINTENANCE_UPGRADE || m->skips_drain)
+        return ": waiting until the other copy is current";
+    return ": waiting until the other copy is current. If `keelson health` shows that it cannot be "
+           "repaired, set spec.drain.skip, which stops the pods with their node";
+}
+
 const char *maintenance_check_volumes(const struct maintenance *m,
                                       struct maintenance_request request)
 {
-    struct names shared = {0}, all = {0};
-    const char *last = maintenance_last_copies(m, request.node);
+    struct names last = {0}, shared = {0}, all = {0};
     const bool waits = !(request.cause & (MAINTENANCE_REBOOT | MAINTENANCE_SHUTDOWN));
-    if (last)
-        return maintenance_message(m, "%s: %s", last,
-                                   waits ? "waiting until the other copy is current"
-                                         : "no pod can use that data while the node is down");
+    const bool accepts_outage = request.cause == MAINTENANCE_UPGRADE && m->skips_drain;
     for (const struct maintenance_copy *c = m->copies; c; c = c->next) {
         if (!cstr_eq(c->node, request.node))
             continue;
         const struct maintenance_causes peer = maintenance_find(m, c->peer)->causes;
         add_name(m, &all, c);
+        if (maintenance_is_last_copy(m, c) && (!accepts_outage || c->repairs_peer))
+            add_name(m, &last, c);
         if (peer.down || (peer.held && !request.drained))
             add_name(m, &shared, c);
     }
+    if (last.count)
+        return describe(m, HAS_LAST_COPY, &last, consequence_of(m, request.cause));
     if (shared.count)
         return describe(m, "the other copy of", &shared, " is on a node that is out of service");
     if (waits || !maintenance_stops_api(m, request.node))

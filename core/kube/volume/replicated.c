@@ -118,6 +118,21 @@ const struct json *replicated_report(const struct json *record, struct str node)
     return entry_of(json_path(record, "status.copies"), node);
 }
 
+bool replicated_is_absent(const struct json *report)
+{
+    return str_is(json_path_str(report, "state"), "Missing") &&
+           !json_path_i64(report, "deviceBytes", 0);
+}
+
+int64_t replicated_taken_bytes(const struct json *record, struct str node)
+{
+    const struct str state = json_path_str(replicated_report(record, node), "state");
+    if (json_path_str(record, "spec.deletion").n &&
+        (str_is(state, "Kept") || str_is(state, "Erased")))
+        return 0;
+    return replicated_copy_bytes(json_path_i64(record, "spec.deviceBytes", 0));
+}
+
 struct str replicated_peer(const struct json *record, struct str node)
 {
     const struct json *first = json_first(json_path(record, "spec.copies"));
@@ -156,11 +171,16 @@ bool replicated_is_kept(const struct json *record)
     return false;
 }
 
+/* The record learns of a lost peer only from an epoch, which a volume without a pod may not get.
+ * The phase shows it sooner. */
 bool replicated_is_last_copy(const struct json *record, struct str node)
 {
     const struct str peer = replicated_peer(record, node);
     const struct json *report = replicated_report(record, peer);
     if (!replicated_copy(record, node) || json_path_bool(record, "spec.new", false))
         return false;
-    return !replicated_is_current(record, peer) || !json_path_bool(report, "candidate", false);
+    if (!replicated_is_current(record, peer) || !json_path_bool(report, "candidate", false))
+        return true;
+    return replicated_is_current(record, node) &&
+           !str_is(json_path_str(record, "status.phase"), REPLICATED_HEALTHY);
 }

@@ -67,6 +67,11 @@ int64_t replicated_copy_bytes(int64_t device_bytes);
 /* The node's entry of spec.copies, or of status.copies; NULL if there is none. */
 const struct json *replicated_copy(const struct json *record, struct str node);
 const struct json *replicated_report(const struct json *record, struct str node);
+/* Whether its node has no files of the volume. A Missing copy may have some, which a promotion of
+ * the other has given up: if that has failed, they are the only data. */
+bool replicated_is_absent(const struct json *report);
+/* What the copy of that node of spec.copies takes of its disk; 0 once it is kept or erased. */
+int64_t replicated_taken_bytes(const struct json *record, struct str node);
 /* The other node of spec.copies; empty if `node` is not one of them. */
 struct str replicated_peer(const struct json *record, struct str node);
 /* Whether `name`, as the node has stored it, is its peer in the spec, which may have been renamed.
@@ -76,7 +81,8 @@ bool replicated_is_peer(const struct json *record, struct str node, struct str n
 bool replicated_is_current(const struct json *record, struct str node);
 /* Whether one of its nodes keeps the data of the deleted volume. */
 bool replicated_is_kept(const struct json *record);
-/* Whether erasing the node's copy may lose data: the other one is not known to be current. */
+/* Whether erasing the node's copy may lose data: the other one is not known to be current, or
+ * both are, but the volume is not Healthy. */
 bool replicated_is_last_copy(const struct json *record, struct str node);
 
 #endif

@@ -60,6 +60,8 @@ def a_promotion_is_confirmed_and_followed(api: MockAPI) -> None:
     said = api.run(*PROMOTE, "b", "--yes")
     assert "checking the file system" in said and "Promoted the copy of data on b." in said, said
     assert [r.json for r in api.changes()] == [{"spec": {"promote": {"node": "b", "epoch": 3}}, "metadata": {"resourceVersion": "7"}}]
+    api.script(routes(waiting(state="Missing", deviceBytes=1 << 30), promoted("b", mounted=True)))  # given up by an earlier promotion
+    api.run(*PROMOTE, "b", "--yes")
     api.script(routes(waiting(), promoted("a")))
     assert "in another way" in api.run(*PROMOTE, "b", "--yes", status=1)
 

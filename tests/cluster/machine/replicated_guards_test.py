@@ -62,7 +62,7 @@ def upgrade_waits(h: Cluster) -> None:
         "version": "0.5.0", "image": "registry.test/keelson:0.5.0", "backup": "None", "nodeSelector": {"matchLabels": {"upgrade": "true"}}}))
     request = until(lambda: h.get("nodemachine", "a").get("spec", {}).get("release"), what=waits_for())
     h.report("a", release={"request": request["request"], "version": "0.5.0", "phase": "Staged"})
-    until(waits_for, lambda message: message == f"a: {LAST}: waiting until the other copy is current")
+    until(waits_for, lambda message: message.startswith(f"a: {LAST}: waiting until the other copy is current"))
     expect(not h.get("node", "a")["spec"].get("unschedulable"), "the node is cordoned")
     status, _, text = h.api().request(
         "PATCH", f"{MACHINES}/a", '{"spec":{"release":{"activate":true}}}', DEADLINE, Content_Type="application/merge-patch+json",
@@ -134,6 +134,8 @@ def reset_checks_again(h: Cluster) -> None:
     volume(h, "Degraded")
     h.advance("a", "Leaving")
     until(lambda: events(h), lambda said: "ResetBlocked" in said and LAST in said)
+    status, _, text = h.api().request("DELETE", "/api/v1/nodes/a")  # the machine would erase itself
+    expect(status == 409 and LAST.encode() in text, text)
     accepted(reset(h, "a", eraseVolumes=["pvc-1"]), LAST)
     h.advance("a", "Leaving")
     until(lambda: not h.api().find("node", "a"))

@@ -239,7 +239,9 @@ void load_play(int rounds)
         *r = (struct round){name, i % 2 ? name : "default", i % 2};
         tasks[i % AT_ONCE] = task_start(play_round, r);
     }
-    UNTIL(is_empty(CORE_API "/pods") ?: is_empty("/api/v1/persistentvolumes"));
+    UNTIL(is_empty(CORE_API "/pods") ?: is_empty("/api/v1/persistentvolumes")
+              ?: is_empty(MACHINE_API "/replicatedvolumes")
+              ?: is_empty("/api/v1/secrets?fieldSelector=type%3Dmachine.keelson.dev/replicated"));
     EACH_NODE (m)
         purge_volumes(m);
 }

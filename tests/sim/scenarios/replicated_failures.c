@@ -321,6 +321,36 @@ static void only_secondary_returns(void)
     app_expect_recovery(&app);
 }
 
+/* The order names a copy that was still catching up. The only whole one must not count as lost. */
+static void promotion_fails(void)
+{
+    struct app app = {.size = "4Gi", .primary = WORKER, .secondary = follower(NULL)};
+    app_start(&app);
+    machine_power_off(app.secondary);
+    replicas_wipe(app.secondary->id);
+    world_remove(app.secondary->id, sim_text(DATA_DIR "/volumes/%s", app.volume->name));
+    machine_power_on(app.secondary);
+    WITHIN(90, matches(field(app.record, "status.message"), "being repaired"));
+    task_sleep(5 * SECOND);
+    machine_power_off(WORKER);
+    machine_power_off(app.secondary);
+    machine_power_on(app.secondary);
+    WITHIN(90, matches(field(app.record, "status.message"), "keelson volume promote"));
+    task_sleep(30 * SECOND);
+    EXPECT(matches(owner_run(sim_text("volume promote data-db-0 --node %s --yes --timeout 20s",
+                                      app.secondary->name)),
+                   "cannot promote the copy"));
+    machine_power_on(WORKER);
+    WITHIN(90, machine_is_ready(WORKER));
+    task_sleep(30 * SECOND);
+    if (!app_is_paused(&app)) {
+        WITHIN(60, matches(field(app.record, "status.message"), "promote [^`]*--node node4"));
+        app.volume->promotable = 1U << WORKER->id;
+        UNTIL(replicated_promote("data-db-0", WORKER));
+    }
+    WITHIN(300, app_is_healthy(&app));
+}
+
 /* The outdated copy returns alone, and the current one later. */
 static void outdated_copy_waits(void)
 {
@@ -462,6 +492,7 @@ const struct scenario replicated_failure_scenarios[] = {
     {"replicated/restart-while-cut-off", FOUR_NODES, restart_while_cut_off},
     {"replicated/all-power-lost", FOUR_NODES, all_power_lost},
     {"replicated/only-secondary-returns", FOUR_NODES, only_secondary_returns},
+    {"replicated/promotion-fails", FOUR_NODES, promotion_fails},
     {"replicated/outdated-copy-waits", FOUR_NODES, outdated_copy_waits},
     {"replicated/secondary-reboots", FOUR_NODES, secondary_reboots},
     {"replicated/primary-reboots", FOUR_NODES, primary_reboots},

@@ -98,6 +98,30 @@ static void too_little_space(void)
     EXPECT(has_no_copy(NODE1, "pvc-"));
 }
 
+/* The copies outlast their PersistentVolume, and the scheduler must not offer their room. */
+static void retained_takes_room(void)
+{
+    struct app big = {.name = "big", .size = "40Gi", .primary = NODE2, .secondary = NODE3};
+    nodes_add(false);
+    nodes_add(false);
+    app_start(&big);
+    const char *volume = sim_text("/api/v1/persistentvolumes/%s", big.volume->name);
+    EXPECT(owner_patch(volume, "{\"spec\":{\"persistentVolumeReclaimPolicy\":\"Retain\"}}"));
+    EXPECT(owner_delete(app_path(&big)) ?: owner_delete(app_claim_path(&big)));
+    WITHIN(20, equals(field(volume, "status.phase"), "Released"));
+    EXPECT(owner_delete(volume));
+    WITHIN(20, owner_is_gone(volume) ?: matches(field(big.record, "status.message"), "retained"));
+    nodes_add(false);
+    struct app app = {.size = "40Gi", .primary = NODE2};
+    app_create(&app);
+    WITHIN(30, equals(field(app_claim_path(&app), "status.phase"), "Bound"));
+    app_create(&(struct app){.name = "next", .size = "40Gi"});
+    WITHIN(10, matches(events_of("next-0"), "did not have enough free storage"));
+    big.volume->deletable = true;
+    EXPECT(owner_patch(big.record, "{\"spec\":{\"deletion\":\"Erase\"}}"));
+    WITHIN(30, equals(field(CLAIMS "data-next-0", "status.phase"), "Bound"));
+}
+
 /* ---- cost ---- */
 
 /* verb NULL: any. */
@@ -208,6 +232,23 @@ static void upgrade_waits(void)
     EXPECT(app_paused_for(&app, 0, 15));
 }
 
+/* The second copy is lost, and no node can take it. */
+static void upgrade_without_repair(void)
+{
+    struct app app = {.primary = WORKER, .secondary = WORKER3};
+    upgrading_begin(3);
+    app_start(&app);
+    replicas_break_disk(WORKER3->id, true);
+    WITHIN(10, app_has_phase(&app, REPLICATED_DEGRADED));
+    upgrading_create("next", NEW_RELEASE, ONLY_WORKERS);
+    WITHIN(STAGING_S + 2 * NODE_S,
+           upgrading_is("next", "Progressing", "default/data-db-0.*spec.drain.skip",
+                        "^node4=Staged node5=Upgraded node6=Upgraded$"));
+    THROUGHOUT(100, app_writes_on(&app, WORKER));
+    upgrading_change("next", "{\"drain\":{\"skip\":true}}");
+    WITHIN(NODE_S, upgrading_is("next", "Succeeded", "", "") ?: app_writes_on(&app, WORKER));
+}
+
 static void upgrade_all(void)
 {
     struct app app = {.primary = NODE1, .secondary = NODE2};
@@ -241,6 +282,25 @@ static void reset_refuses(void)
     WORKER->disrupted = true;
     EXPECT(owner_failure("the second reset", reset(WORKER)));
     WITHIN(240, equals_number(app.volume->full_syncs, 2));
+    app_expect_recovery(&app);
+}
+
+/* The other machine has died just before, and nobody knows yet. */
+static void reset_waits(void)
+{
+    nodes_add(false);
+    const bool is_primary = sim_chance(2);
+    struct app app = {.primary = is_primary ? WORKER : WORKER2,
+                      .secondary = is_primary ? WORKER2 : WORKER};
+    app_start(&app);
+    machine_power_off(WORKER2);
+    WORKER->disrupted = true;
+    EXPECT(owner_failure("the reset", reset(WORKER)));
+    WITHIN(120, matches(events_of("node4"), "ResetBlocked.*deleting the NodeMachine"));
+    EXPECT(matches(owner_delete(machine_node_path(WORKER)), "its reset would then erase"));
+    THROUGHOUT(100, unless(replicas_is_current(WORKER->id, app.volume->name), "it is erased"));
+    EXPECT(owner_delete(MACHINE_API "/nodemachines/node4"));
+    machine_power_on(WORKER2);
     app_expect_recovery(&app);
 }
 
@@ -309,23 +369,48 @@ static void lose_copy(const struct app *app, struct machine *m)
     world_remove(m->id, sim_text(DATA_DIR "/volumes/%s", app->volume->name));
 }
 
+static void lose_both_copies(const struct app *app)
+{
+    lose_copy(app, app->primary);
+    lose_copy(app, app->secondary);
+    memset(app->volume->acknowledged, 0, sizeof app->volume->acknowledged);
+}
+
 /* It is never created again empty, except for a restore. */
 static void both_copies_lost(void)
 {
     struct app app = {.primary = WORKER, .secondary = follower(NULL)};
     const char *rows = back_up_and_stop(&app);
-    struct machine *const holders[] = {app.primary, app.secondary};
-    for (size_t i = 0; i < 2; i++)
-        lose_copy(&app, holders[i]);
-    memset(app.volume->acknowledged, 0, sizeof app.volume->acknowledged);
-    for (size_t i = 0; i < 2; i++)
-        machine_power_on(holders[i]);
+    lose_both_copies(&app);
+    machine_power_on(app.primary);
+    machine_power_on(app.secondary);
     WITHIN(90, matches(field(app.record, "status.message"), "restore"));
     THROUGHOUT(200, app_has_phase(&app, REPLICATED_WAITING));
     restore_volume(90);
     EXPECT(has_file(&app, "rows", rows));
     scale(&app, 1);
     app_expect_recovery(&app);
+}
+
+/* The volume has been created again for it, and no pod may take that for its data. */
+static void restore_given_up(void)
+{
+    struct app app = {.primary = WORKER, .secondary = follower(NULL)};
+    const char *rows = back_up_and_stop(&app);
+    lose_both_copies(&app);
+    machine_power_on(app.primary);
+    machine_power_on(app.secondary);
+    UNTIL(owner_apply(RESTORE, "{apiVersion: " MACHINE_VERSION ", kind: VolumeRestore,"
+                               " metadata: {name: data-db-0}, spec: {backupName: other}}"));
+    WITHIN(60, app_has_phase(&app, REPLICATED_WAITING));
+    WITHIN(60, app_has_phase(&app, REPLICATED_HEALTHY));
+    EXPECT(owner_delete(RESTORE));
+    scale(&app, 1);
+    THROUGHOUT(200, app_is_paused(&app));
+    EXPECT(matches(events_of("db-0"), "FailedMount"));
+    restore_volume(90);
+    app_expect_recovery(&app);
+    EXPECT(matches(world_read(app.volume->writer, file_of(&app, "rows")).p, rows));
 }
 
 static void convert(void)
@@ -346,6 +431,21 @@ static void convert(void)
     machine_power_off(WORKER);
     WITHIN(60, app_writes_on(&app, NODE2));
     EXPECT(has_file(&app, "table", "old"));
+}
+
+/* The clone is placed on the primary, which has just died. */
+static void source_moves(void)
+{
+    struct app app = {.primary = WORKER, .secondary = follower(NULL)};
+    app_start(&app);
+    machine_power_off(WORKER);
+    EXPECT(
+        owner_apply(CLAIMS "clone",
+                    "{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: clone},"
+                    " spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}},"
+                    " dataSource: {kind: PersistentVolumeClaim, name: data-db-0}}}"));
+    WITHIN(60, app_writes_on(&app, app.secondary));
+    WITHIN(10, matches(events_of("clone"), "has moved from node node4.*create it again"));
 }
 
 static const char *is_gone(const struct app *app)
@@ -487,6 +587,28 @@ static void restore_from_backup(void)
     WITHIN(90, app_is_healthy(&app) ?: unless(app_is_paused(&app), "it does not write"));
 }
 
+/* Every disk is lost. The machines return with their names, and nobody asks for the volume. */
+static void restore_brings_data_back(void)
+{
+    nodes_add(false);
+    struct app app = {.primary = WORKER, .secondary = WORKER2};
+    restart_with_config(NODE1, PASSPHRASE);
+    const char *rows = back_up_and_stop(&app);
+    UNTIL(owner_run_at(NODE1->id, "backup " BACKUP_FILE, NULL));
+    lose_both_copies(&app);
+    volumes_allow_restore("data-db-0", "volumes");
+    replace_control_plane();
+    machine_power_on(WORKER2);
+    WITHIN(90, machine_is_ready(WORKER2));
+    THROUGHOUT(200, owner_is_gone(RESTORE)); /* the other machine may still have the data */
+    machine_power_on(WORKER);
+    WITHIN(200, matches(field(RESTORE, "status"), "Succeeded"));
+    EXPECT(equals(field(app.record, "status.primary"), WORKER->name)); /* it has made the backup */
+    EXPECT(has_file(&app, "rows", rows));
+    scale(&app, 1);
+    WITHIN(90, app_is_healthy(&app) ?: unless(app_is_paused(&app), "it does not write"));
+}
+
 /* DRBD refuses a peer that is smaller, and the restored record has the former size. */
 static void restore_before_expansion(void)
 {
@@ -538,22 +660,28 @@ const struct scenario replicated_operation_scenarios[] = {
     {"replicated/provisioning", FOUR_NODES, provisioning},
     {"replicated/too-few-nodes", ONE_NODE, too_few_nodes},
     {"replicated/too-little-space", ONE_NODE, too_little_space},
+    {"replicated/retained-takes-room", ONE_NODE, retained_takes_room},
     {"replicated/idle", FOUR_NODES, idle},
     {"replicated/unused", FOUR_NODES, unused},
     {"replicated/drain", FOUR_NODES, drain},
     {"replicated/node-deleted", FOUR_NODES, node_deleted},
     {"replicated/upgrade-waits", FOUR_NODES, upgrade_waits},
+    {"replicated/upgrade-without-repair", FOUR_NODES, upgrade_without_repair},
     {"replicated/upgrade-all", FOUR_NODES, upgrade_all},
     {"replicated/reset-refuses", FOUR_NODES, reset_refuses},
+    {"replicated/reset-waits", FOUR_NODES, reset_waits},
     {"replicated/expansion", FOUR_NODES, expansion},
     {"replicated/restore-grows", FOUR_NODES, restore_grows},
     {"replicated/both-copies-lost", FOUR_NODES, both_copies_lost},
+    {"replicated/restore-given-up", FOUR_NODES, restore_given_up},
     {"replicated/convert", FOUR_NODES, convert},
+    {"replicated/source-moves", FOUR_NODES, source_moves},
     {"replicated/undelete", FOUR_NODES, undelete},
     {"replicated/deletion", FOUR_NODES, deletion_leaves_nothing},
     {"replicated/restore-in-place", FOUR_NODES, restore_in_place},
     {"replicated/restore-changes-nothing", FOUR_NODES, restore_changes_nothing},
     {"replicated/restore-from-backup", FOUR_NODES, restore_from_backup},
+    {"replicated/restore-brings-data-back", FOUR_NODES, restore_brings_data_back},
     {"replicated/restore-before-expansion", FOUR_NODES, restore_before_expansion},
     {"replicated/quorum-recovery", FOUR_NODES, quorum_recovery},
     {0},

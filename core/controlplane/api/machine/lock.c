@@ -240,11 +240,32 @@ void machine_lock_deleted(struct write *w)
     }
 }
 
+/* A machine that is being reset erases itself once its Member or Node is gone. The controller
+ * deletes those only if it may, or if the machine has begun. */
+static const char *check_reset(struct write *w, const struct maintenance *m)
+{
+    const char *node = name_of(w->old);
+    if (!(maintenance_find(m, node)->causes.down & MAINTENANCE_RESET) ||
+        cstr_eq(w->r->user.name, ACCOUNT("machine-reset-controller")))
+        return NULL;
+    const struct json *machine =
+        object_load(w->api, w->a, MACHINE_GROUP, "nodemachines", STR(""), w->name, NULL);
+    const char *why = maintenance_check_erasure(
+        m, &(struct maintenance_erasure){node, "", json_path(machine, "spec.power.eraseVolumes")});
+    return why ? maintenance_message(m,
+                                     "%s, which its reset would then erase: first cancel that by "
+                                     "deleting the NodeMachine, or request it again with the names "
+                                     "of the volumes to erase",
+                                     why)
+               : NULL;
+}
+
 int machine_lock_remove_member(struct write *w)
 {
     const struct maintenance m = load(w, w->old);
     const char *why = maintenance_check(
         &m, (struct maintenance_request){name_of(w->old), MAINTENANCE_REMOVAL, false});
+    why = why ? why : check_reset(w, &m);
     require_same_voters(w, &m);
     if (w->a->failed)
         return fail_memory(w->r);
@@ -267,7 +288,11 @@ int machine_lock_remove_node(struct write *w)
     if (!has_volumes)
         return 0;
     const struct maintenance m = load(w, NULL);
-    const char *last = maintenance_last_copies(&m, name_of(w->old));
+    const char *why = check_reset(w, &m), *last = maintenance_last_copies(&m, name_of(w->old));
+    if (w->a->failed)
+        return fail_memory(w->r);
+    if (why)
+        return fail_conflict(w->r, w->resource, w->name, why);
     if (last)
         request_warn(w->r,
                      "node %s: %s. The data stays on its disk, and no pod can use it until the "

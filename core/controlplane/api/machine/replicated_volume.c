@@ -8,6 +8,8 @@
 #include "lib/codec/names.h"
 #include "lib/port/replica.h"
 
+#define HAS_VOLUME "its PersistentVolume exists: delete that, or its claim"
+
 enum { MIB = 1 << 20 };
 
 static bool is_controller(const struct write *w)
@@ -132,6 +134,12 @@ static void check_immutable(struct write *w, const char *name)
                           json_get(json_get(w->old, "spec"), name));
 }
 
+static bool has_persistent_volume(struct write *w)
+{
+    return storage_is_replicated(
+        object_load(w->api, w->a, "", "persistentvolumes", STR(""), w->name, NULL));
+}
+
 static void validate_update(struct write *w)
 {
     const char *node = node_of_user(&w->r->user);
@@ -148,15 +156,19 @@ static void validate_update(struct write *w)
         !str_eq(primary, json_path_str(w->old, "status.primary")))
         field_forbidden(&w->errors, FIELD(FIELD(NULL, "status"), "primary"),
                         "a node can name only itself");
+    /* Without it, a node's report can choose its peer (replica_policy.c). */
+    if (node && json_count(json_path(w->old, "status.nodes")) &&
+        !json_count(json_path(w->object, "status.nodes")))
+        field_required(&w->errors, FIELD(FIELD(NULL, "status"), "nodes"), "once it has been set");
+    /* The nodes would follow it before the controller has withdrawn it. */
+    if (!is_controller(w) && json_path_str(w->object, "spec.deletion").n &&
+        !json_path_str(w->old, "spec.deletion").n && has_persistent_volume(w))
+        field_forbidden(&w->errors, FIELD(FIELD(NULL, "spec"), "deletion"), HAS_VOLUME);
 }
 
 static int before_delete(struct write *w)
 {
-    if (!storage_is_replicated(
-            object_load(w->api, w->a, "", "persistentvolumes", STR(""), w->name, NULL)))
-        return 0;
-    return fail_conflict(w->r, w->resource, w->name,
-                         "its PersistentVolume exists: delete that, or its claim");
+    return has_persistent_volume(w) ? fail_conflict(w->r, w->resource, w->name, HAS_VOLUME) : 0;
 }
 
 const struct kind kind_replicated_volume = {

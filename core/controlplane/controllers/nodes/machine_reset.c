@@ -82,7 +82,10 @@ static bool remove_member(struct resets *c, struct plan *p, const struct json *m
     const char *why = maintenance_check_erasure(
         &m, &(struct maintenance_erasure){name, "", json_path(machine, "spec.power.eraseVolumes")});
     if (why && !is_erasing) {
-        block(c, p, machine, why, "with the names of the volumes to erase");
+        /* Its copies are down, so waiting repairs nothing. */
+        block(c, p, machine, why,
+              "with the names of the volumes to erase. To keep them, cancel it by deleting the "
+              "NodeMachine");
         return false;
     }
     why = maintenance_check(&m, (struct maintenance_request){name, MAINTENANCE_REMOVAL, false});

@@ -195,8 +195,12 @@ static const char *start_workers(struct upgrade_pass *pass)
             maintenance_hold(m, n->name, MAINTENANCE_UNAVAILABLE, NULL);
     }
     UPGRADE_EACH_NODE (n, pass) {
-        if (!why && is_staged(n))
-            why = start(pass, n);
+        const struct maintenance_request request = {n->name, MAINTENANCE_UPGRADE, false};
+        const char *obstacle = is_staged(n) ? start(pass, n) : NULL;
+        why = why ? why : obstacle;
+        /* A node's volumes hold up no other node, whose upgrade may be their repair. */
+        if (obstacle && !maintenance_check_volumes(m, request))
+            break;
     }
     return why;
 }

@@ -379,6 +379,18 @@ static void provision_clone(struct local_task *d, struct json *claim, const char
     }
 }
 
+/* Only the node of a clone's volume fills it, and a replicated source can fail over before that. */
+static void check_source(struct local_task *d, const struct json *claim, const struct json *volume)
+{
+    const struct str name = storage_annotation(volume, STORAGE_CLONE_OF);
+    const struct json *source = name.n ? object_json(cache_get(d->u->volumes, "", name.p), d->a) : NULL;
+    const char *from = storage_node_of_volume(volume), *to = storage_node_of_volume(source);
+    if (storage_is_replicated(source) && !cstr_eq(from, to))
+        local_tell(d, claim, "Warning", "ProvisioningFailed",
+                   arena_printf(d->a, "the source has moved from node %s to %s before it was copied: delete this claim, and "
+                                      "create it again", from, to));
+}
+
 /* ---- volumes that are there ---- */
 
 /* A bad value, which an older release has accepted, may be too long for the volume. The node reports either. */
@@ -495,8 +507,10 @@ static void reconcile_claim(struct local_task *d, const struct object *o)
     plan_report_failures(d->p, claim, STORAGE_LOCAL);
     if (!waits_for_volume(claim)) {
         reconcile_bound(d, claim);
-    } else if (o->deleting || cache_get(d->u->volumes, "", name)) {
+    } else if (o->deleting) {
         return;
+    } else if (cache_get(d->u->volumes, "", name)) {
+        check_source(d, claim, object_json(cache_get(d->u->volumes, "", name), d->a));
     } else if (storage_clone_source(claim)[0]) {
         provision_clone(d, claim, name);
     } else if (node.n) {

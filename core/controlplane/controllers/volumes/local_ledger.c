@@ -3,7 +3,6 @@
 
 #include "kube/volume/data_disks.h"
 #include "kube/volume/deleted_volumes.h"
-#include "kube/volume/replica_record.h"
 #include "kube/volume/replicated.h"
 #include "kube/volume/storage.h"
 #include "lib/base/limits.h"
@@ -134,14 +133,11 @@ static bool add_record(void *ledger, struct object *o)
     arena_init(&a, LIMIT_REQUEST_ARENA);
     const struct json *record = map_has(&l->records, str_of(o->name)) ? NULL : object_read(o, &a);
     for (const struct json *c = json_first(json_path(record, "spec.copies")); c; c = c->next) {
-        const struct replica_record r = replica_record_read(record, json_path_str(c, "node"));
-        const bool is_gone =
-            r.deletion && (r.self.state == REPLICA_KEPT || r.self.state == REPLICA_ERASED);
-        const struct local_promise stored = {
-            .node = is_gone ? "" : json_path_cstr(c, "node"),
-            .volume = "",
-            .disk_id = json_path_str(c, "diskID"),
-            .bytes = replicated_copy_bytes(json_path_i64(record, "spec.deviceBytes", 0))};
+        const int64_t bytes = replicated_taken_bytes(record, json_path_str(c, "node"));
+        const struct local_promise stored = {.node = bytes ? json_path_cstr(c, "node") : "",
+                                             .volume = "",
+                                             .disk_id = json_path_str(c, "diskID"),
+                                             .bytes = bytes};
         if (share_add(l, &l->records, o->name, &stored) < 0)
             return true;
     }

@@ -228,6 +228,10 @@ static const char *change_spec(struct pass *x, const struct replica_verdict *v,
     if (v->starts_over) {
         json_set_bool(x->a, x->spec, "new", true);
         json_remove(x->spec, "promote");
+        /* The last primary has made the backups, and their repository may be on that node. */
+        for (const struct replica_node *n = x->f.nodes; n < x->f.nodes + 2; n++)
+            if (n->exists && cstr_eq(n->name, storage_node_of_volume(x->volume)))
+                put_text(x, "primary", n->name);
     }
     if (x->volume)
         grow(x);

@@ -176,6 +176,9 @@ static void check_witness(const struct step *s, const struct replica_node *n,
         replicated_is_peer(s->f->record, str_of(n->name), peer) ||
         n->report.epoch <= other->report.epoch || n->report.epoch < epoch)
         return;
+    /* A restore removes status.nodes. Otherwise one node could have a copy put on any other. */
+    if (is_new(s) || (json_count(json_path(s->f->record, "status.nodes")) && other->exists))
+        return;
     if (epoch || other->report.state) {
         s->v->witness = n->name;
         s->v->successor = peer.p;
@@ -209,7 +212,7 @@ static bool decide_pair(const struct step *s)
 
 static bool has_lost_copy(const struct replica_node *n)
 {
-    return !n->exists || (n->ready && n->report.state == REPLICA_MISSING);
+    return !n->exists || (n->ready && replicated_is_absent(n->entry));
 }
 
 static bool starts_over(const struct step *s)

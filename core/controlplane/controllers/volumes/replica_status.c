@@ -95,12 +95,12 @@ static void describe_deleted(struct writer *w)
 /* Neither copy is known to be current and usable. */
 static void describe_lacking(struct writer *w)
 {
-    const bool first_lacks = !works(w->first) || w->first->report.state == REPLICA_MISSING;
-    const bool second_lacks = !works(w->second) || w->second->report.state == REPLICA_MISSING;
+    const bool first_lacks = !works(w->first) || replicated_is_absent(w->first->entry);
+    const bool second_lacks = !works(w->second) || replicated_is_absent(w->second->entry);
     const struct replica_node *lacking = first_lacks ? w->first : w->second;
     const struct replica_node *other = first_lacks ? w->second : w->first;
     for (const struct replica_node *n = w->first; n <= w->second; n++)
-        if (!say_trouble(w, n) && n->report.state == REPLICA_MISSING)
+        if (!say_trouble(w, n) && replicated_is_absent(n->entry))
             say(w, "Node %s has no usable copy.", n->name);
     if (first_lacks && second_lacks) {
         say(w,

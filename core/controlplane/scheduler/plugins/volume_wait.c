@@ -5,6 +5,7 @@
 #include "controlplane/scheduler/plugins/volumes.h"
 
 #include "lib/base/limits.h"
+#include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "kube/client/free_volumes.h"
 #include "lib/loop/activity.h"
@@ -423,6 +424,41 @@ static void give(struct volume_binding *b, struct str node, struct str disk_id, 
         mem_free(map_remove(&b->given, key));
 }
 
+static void count_copies(struct volume_binding *b, const struct json *record, int by)
+{
+    for (const struct json *c = json_first(json_path(record, "spec.copies")); c; c = c->next) {
+        const struct str node = json_path_str(c, "node");
+        give(b, node, json_path_str(c, "diskID"), by * replicated_taken_bytes(record, node));
+    }
+}
+
+/* A replicated volume counts by its record, as for the provisioner: its copies can outlast the PersistentVolume. */
+static void record_changed(void *ctx, struct object *old, struct object *new)
+{
+    struct volume_binding *b = ctx;
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const struct json *was = object_read(old, &a), *is = object_read(new, &a);
+    if (json_equal(json_path(was, "spec.copies"), json_path(is, "spec.copies")) &&
+        json_equal(json_path(was, "spec.deviceBytes"), json_path(is, "spec.deviceBytes")) &&
+        !json_path(was, "spec.deletion") && !json_path(is, "spec.deletion"))
+        return;
+    count_copies(b, was, -1);
+    count_copies(b, is, 1);
+    if (old)
+        b->host->retry(b->host, &sched_volume_binding, false);
+}
+
+/* Only in a cluster that replicates. On failure, the next class or volume tries again. */
+static void watch_records(struct volume_binding *b)
+{
+    static const struct cache_handlers handlers = {.changed = record_changed};
+    struct cache *records;
+    if (!b->records_listener && (cache_set_get(b->host->caches, REPLICATED_VOLUMES_PATH, &records) < 0 ||
+                                 cache_listen(records, &handlers, b, &b->records_listener) < 0))
+        log_warn("the scheduler cannot watch the replicated volumes: out of memory");
+}
+
 /* by: 1 or -1 */
 static void count(struct volume_binding *b, struct object *o, int by)
 {
@@ -435,14 +471,10 @@ static void count(struct volume_binding *b, struct object *o, int by)
         touch_hosts(b, volume);
     if (by > 0 ? storage_free(volume) : node != NULL)
         b->host->retry(b->host, &sched_volume_binding, false);
-    if (!node)
-        return;
-    const struct json *placement = storage_placement(&a, volume);
-    if (!placement)
+    if (storage_is_replicated(volume))
+        watch_records(b);
+    else if (node)
         give(b, json_str(node), storage_disk_id_of_volume(volume), by * storage_volume_size(volume));
-    for (const struct json *c = json_first(json_get(placement, "copies")); c; c = c->next)
-        give(b, json_path_str(c, "node"), json_path_str(c, "diskID"),
-             by * replicated_copy_bytes(json_path_i64(placement, "deviceBytes", 0)));
 }
 
 static void volume_changed(void *ctx, struct object *old, struct object *new)
@@ -480,7 +512,10 @@ static void class_changed(void *ctx, struct object *old, struct object *new)
     struct arena a CLEANUP_ARENA;
     (void)old;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    csi_capacity_prepare(&b->csi_capacity, object_read(new, &a));
+    const struct json *class = object_read(new, &a);
+    csi_capacity_prepare(&b->csi_capacity, class);
+    if (storage_class_replicates(class))
+        watch_records(b);
     b->generation++;
     b->host->retry(b->host, &sched_volume_binding, true);
 }
@@ -524,6 +559,7 @@ void volume_binding_stop(void *self)
     struct volume_binding *b = self;
     for (size_t i = 0; i < sizeof b->listeners / sizeof b->listeners[0]; i++)
         cache_unlisten(b->listeners[i]);
+    cache_unlisten(b->records_listener);
     csi_capacity_done(&b->csi_capacity);
     map_done(&b->given, mem_free);
     map_done(&b->taken, NULL);

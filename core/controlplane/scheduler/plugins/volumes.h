@@ -10,7 +10,7 @@
 struct volume_binding {
     struct sched_host *host;
     struct cache *claims, *volumes, *classes, *pods;
-    struct cache_listener *listeners[3];
+    struct cache_listener *listeners[3], *records_listener;
     struct map given; /* "NODE/DISK-ID" -> int64_t: bytes of that disk that volumes there have */
     struct map taken; /* volumes that a pod on its way will have */
     struct selector_index waits; /* under their node, and under the key of each of their claims */

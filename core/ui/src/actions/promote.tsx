@@ -1,18 +1,19 @@
 // Continues a waiting replicated volume from a copy that may be outdated.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { copiesOf, promote, type ReplicatedVolume } from "../api/replicated-volumes";
+import { type CopyStatus, copiesOf, promote, type ReplicatedVolume } from "../api/replicated-volumes";
 import { Notice, Select } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
 import { TextField } from "../components/fields";
 
-const UNUSABLE = ["", "Missing", "Unavailable"];
+/** As replicated_is_absent, a Missing copy may still have its files. */
+function hasFiles({ state, deviceBytes }: CopyStatus): boolean {
+  return state === "Missing" ? !!deviceBytes : !!state && state !== "Unavailable";
+}
 
 function PromoteForm({ volume }: { volume: ReplicatedVolume }): VNode {
   const copies = copiesOf(volume);
-  const usable = copies
-    .filter(({ state = "", candidate }) => !candidate && !UNUSABLE.includes(state))
-    .map(({ node }) => node);
+  const usable = copies.filter((copy) => !copy.candidate && hasFiles(copy)).map(({ node }) => node);
   const [chosen, setChosen] = useState("");
   const [typed, setTyped] = useState("");
   const node = usable.includes(chosen) ? chosen : usable[0];

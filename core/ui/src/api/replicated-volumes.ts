@@ -8,6 +8,7 @@ export interface CopyStatus {
   state?: string;
   /** It is current, and needs no promotion. */
   candidate?: boolean;
+  deviceBytes?: number;
   outOfSyncBytes?: number;
   message?: string;
 }

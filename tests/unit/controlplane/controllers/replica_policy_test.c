@@ -223,6 +223,9 @@ static void a_primary_that_has_responded_to_a_takeover_is_left_alone(void **stat
 
 #define JOINED(node, epoch, peer) REPORT(node, "Waiting", ",'epoch':" #epoch ",'peer':'" peer "'")
 #define MISSING                   FORGOTTEN(REPORT("a", "Missing", ""), REPORT("b", "Missing", ""))
+#define CLEARED_BY_A              "'nodes':['a','b']," FORGOTTEN(JOINED("a", 7, "c"), SILENT("b"))
+/* The owner has promoted b, which has failed. */
+#define GIVEN_UP EPOCH("b", "false", REPORT("a", "Missing", ",'deviceBytes':1"), FAILED("b"))
 
 static void the_pair_changes_only_while_no_current_copy_is_dropped(void **state)
 {
@@ -253,6 +256,11 @@ static void the_pair_changes_only_while_no_current_copy_is_dropped(void **state)
         {.w = {.status = FORGOTTEN(JOINED("a", 7, "old"), SILENT("b"))}, ""},
         {.w = {.status = "'copies':[" JOINED("a", 2, "c") "]"}, ""},
         {.w = {.status = EPOCH("a", "false", JOINED("a", 7, "c"), SILENT("b"))}, ""},
+        {.w = {.status = CLEARED_BY_A}, ""},
+        {.w = {.status = CLEARED_BY_A, .nodes = "bd"}, ""},
+        {.w = {.status = CLEARED_BY_A, .nodes = "bx"}, "c"},
+        {.w = {.status = FORGOTTEN(JOINED("a", 7, "c"), SILENT("b")), NEW}, ""},
+        {.w = {.status = GIVEN_UP, .nodes = "ar bx", .after_s = 600}, ""},
         {.w = {.status = MISSING, .after_s = 600}, ""},
         {.w = {.status = MISSING, .nodes = "ar", .after_s = 10}, "o"},
         {.w = {.status = MISSING, .nodes = "ar bd", .after_s = 600}, ""},
@@ -321,6 +329,7 @@ static void the_status_names_the_cause_and_the_remedy(void **state)
          "Waiting",
          "Node a is not ready. Node b is not ready."},
         {.w = {.status = MISSING}, "Waiting", "keelson volume restore"},
+        {.w = {.status = GIVEN_UP}, "Waiting", "--node a`"},
         {.w = {.status = EPOCH("", "false", REPORT("a", "Syncing", ""), B_IN_SYNC)},
          "Waiting",
          "comparing"},

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "tests/unit/kube/client/script.h"
+#include "kube/volume/replicated.h"
 #include "controlplane/scheduler/sched.h"
 
 #define CLAIMS "/api/v1/persistentvolumeclaims"
@@ -412,12 +413,13 @@ static void a_victim_that_waits_for_its_volume_is_not_deleted(void **state)
     "{\"metadata\":{\"name\":\"" name "\",\"uid\":\"" name "\",\"annotations\":{\"machine.keelson.dev/replication\":\"keelson://9\"}}," \
     "\"status\":{\"nodeInfo\":{\"containerRuntimeVersion\":\"keelson://9\"},\"allocatable\":{\"cpu\":\"4\",\"memory\":\"4Gi\",\"pods\":\"9\"," \
     "\"ephemeral-storage\":\"" storage "\"}}}"
-/* 1 GiB on the nodes a and b. */
 #define REPLICATED(primary, spec) \
     "{\"metadata\":{\"name\":\"v\",\"uid\":\"v\",\"labels\":{\"machine.keelson.dev/node\":\"" primary "\"},\"annotations\":{" \
-    "\"pv.kubernetes.io/provisioned-by\":\"machine.keelson.dev/local\",\"machine.keelson.dev/replicated\":\"true\"," \
-    "\"machine.keelson.dev/placement\":\"{\\\"copies\\\":[{\\\"node\\\":\\\"a\\\"},{\\\"node\\\":\\\"b\\\"}],\\\"deviceBytes\\\":1073741824}\"}}," \
+    "\"pv.kubernetes.io/provisioned-by\":\"machine.keelson.dev/local\",\"machine.keelson.dev/replicated\":\"true\"}}," \
     "\"spec\":{\"capacity\":{\"storage\":\"1Gi\"}" spec "}}"
+#define RECORD(version, spec, state_of_b) \
+    "{\"metadata\":{\"name\":\"v\",\"resourceVersion\":\"" version "\"},\"spec\":{\"copies\":[{\"node\":\"a\"},{\"node\":\"b\"}]," \
+    "\"deviceBytes\":1073741824" spec "},\"status\":{\"copies\":[{\"node\":\"b\",\"state\":\"" state_of_b "\"}]}}"
 #define OTHER_POD(metadata) \
     "{\"metadata\":{\"name\":\"q\",\"namespace\":\"x\",\"uid\":\"q\"" metadata "},\"spec\":{\"nodeName\":\"b\"," \
     "\"volumes\":[{\"name\":\"v\",\"persistentVolumeClaim\":{\"claimName\":\"data\"}}]}}"
@@ -428,7 +430,20 @@ static void both_copies_of_a_replicated_volume_take_room(void **state)
     (void)state;
     refused(node("b", "9Gi"), "", claim("two", "", "", "Pending"), "without replicated volumes");
     refused(REPLICATING("b", "2Gi"), "", claim("two", "", "", "Pending"), "enough free storage");
-    refused(REPLICATING("b", "3Gi"), REPLICATED("a", ""), claim("local", "", "", "Pending"), "enough free storage");
+
+    struct fixture f;
+    open_with(&f, REPLICATING("b", "3Gi"), "", "");
+    script_answer(script_find(&f.s, "PATCH", "/api/v1/namespaces/x/pods/p/status"), 200, "{}");
+    list(&f, REPLICATED_VOLUMES_PATH, RECORD("5", "", "InSync"));
+    tell(&f, CLAIMS, "ADDED", claim("local", "", "", "Pending"));
+    tell(&f, REPLICATED_VOLUMES_PATH, "MODIFIED", RECORD("11", ",\"deletion\":\"Erase\"", "Waiting"));
+    pass(&f, 15000);
+    assert_null(script_find(&f.s, "PATCH", "/api/v1/namespaces/x/persistentvolumeclaims/data"));
+    script_answer(script_find(&f.s, "PATCH", "/api/v1/namespaces/x/pods/p/status"), 200, "{}");
+    tell(&f, REPLICATED_VOLUMES_PATH, "MODIFIED", RECORD("12", ",\"deletion\":\"Erase\"", "Erased"));
+    pass(&f, 10000);
+    assert_non_null(script_find(&f.s, "PATCH", "/api/v1/namespaces/x/persistentvolumeclaims/data"));
+    close_all(&f);
 }
 
 static void a_pod_prefers_the_primary(void **state)

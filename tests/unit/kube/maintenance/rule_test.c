@@ -224,6 +224,23 @@ static void an_upgrade_waits_only_for_what_it_would_make_worse(void **state)
     }
 }
 
+static void without_a_drain_an_upgrade_waits_only_for_a_running_repair(void **state)
+{
+    (void)state;
+    for (int repairs = 0; repairs < 2; repairs++) {
+        begin(3);
+        volume("x", "", "'phase':'Degraded'");
+        maintenance_add_volume(
+            &m, parse(arena_printf(&arena,
+                                   "{'spec':{'copies':[{'node':'w'},{'node':'y'}]},"
+                                   "'status':{'copies':[{'node':'y','state':'%s'}]}}",
+                                   repairs ? "Syncing" : "Missing")));
+        expect("w", MAINTENANCE_UPGRADE, "set spec.drain.skip");
+        maintenance_set_limits(&m, parse((char[]){"{'drain':{'skip':true}}"}), 3);
+        expect("w", MAINTENANCE_UPGRADE, repairs ? "until the other copy is current" : NULL);
+    }
+}
+
 static void the_holders_of_a_volume_are_not_upgraded_together(void **state)
 {
     (void)state;
@@ -249,6 +266,7 @@ int main(void)
         cmocka_unit_test(a_member_that_is_lost_anyway_can_be_removed),
         cmocka_unit_test(small_control_planes),
         cmocka_unit_test(an_upgrade_waits_only_for_what_it_would_make_worse),
+        cmocka_unit_test(without_a_drain_an_upgrade_waits_only_for_a_running_repair),
         cmocka_unit_test(the_holders_of_a_volume_are_not_upgraded_together),
         cmocka_unit_test(an_external_etcd_keeps_one_api_server),
     };

@@ -105,6 +105,7 @@ static void a_node_writes_only_the_status_while_it_has_a_copy(void **state)
     create_with_epoch(f);
     expect(put(f, "system:node:b", "status", "'epoch':4"), 422);
     expect(put(f, "system:node:a", "status", "'primary':'b'"), 422);
+    expect(put(f, "system:node:a", "status", "'nodes':[]"), 422);
     expect(put(f, "system:node:b", "spec", "'primary':'b'"), 403);
     expect(as(f, "system:node:b", "PATCH", RECORD "/status", "{'status':{'epoch':6}}"), 403);
     expect(as(f, "system:node:b", "GET", key, NULL), 404);
@@ -113,6 +114,24 @@ static void a_node_writes_only_the_status_while_it_has_a_copy(void **state)
     assert_true(json_count(labels) == 2 && json_get(labels, REPLICATED_NODE_LABEL_PREFIX "c"));
     expect(put(f, "system:node:b", "status", "'epoch':6"), 403);
     expect(as(f, "system:node:b", "GET", key, NULL), 403);
+}
+
+static void a_volume_with_a_persistent_volume_is_not_erased_by_hand(void **state)
+{
+    struct fixture *f = *state;
+    create_with_epoch(f);
+    expect(put(f, NULL, "spec", "'deletion':'Erase'"), 200);
+    expect(put(f, NULL, "spec", "'deletion':''"), 200);
+    expect(as(f, NULL, "POST", "/api/v1/persistentvolumes",
+              "{'metadata':{'name':'v','annotations':{'" STORAGE_REPLICATED "':'true',"
+              "'pv.kubernetes.io/provisioned-by':'machine.keelson.dev/local'}},'spec':{'capacity':"
+              "{'storage':'1'},'accessModes':['ReadWriteOnce'],'hostPath':{'path':'/v'}}}"),
+           201);
+    expect(as(f, NULL, "DELETE", RECORD, NULL), 409);
+    expect(put(f, NULL, "spec", "'deletion':'Erase'"), 422);
+    expect(put(f, NULL, "spec", "'deletion':'Keep'"), 422);
+    expect(put(f, REPLICATED_CONTROLLER_USER, "spec", "'deletion':'Keep'"), 200);
+    expect(put(f, NULL, "spec", "'deletion':'Erase'"), 200);
 }
 
 static void the_epoch_follows_a_renamed_node(void **state)
@@ -135,6 +154,7 @@ int main(void)
         TEST(only_the_provisioner_makes_a_volume_new),
         TEST(what_the_nodes_rely_on_cannot_change),
         TEST(a_node_writes_only_the_status_while_it_has_a_copy),
+        TEST(a_volume_with_a_persistent_volume_is_not_erased_by_hand),
         TEST(the_epoch_follows_a_renamed_node),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
