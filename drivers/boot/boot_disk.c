@@ -13,6 +13,7 @@
 #include "drivers/boot/disk_layout.h"
 #include "drivers/boot/modules.h"
 #include "drivers/boot/sysfs.h"
+#include "drivers/boot/unbound_devices.h"
 #include "kernel-glue/boot/boot_guard.h"
 #include "kernel-glue/boot/uevent.h"
 #include "lib/base/log.h"
@@ -174,20 +175,19 @@ static int wait_for_disk(struct search *s, int uevent_fd, struct err *err)
 static int explain(struct search *s, struct err *err)
 {
     CLEANUP_BUF struct buf without;
-    buf_init(&without, 128);
-    modules_list_without_driver(PCI_CLASS_STORAGE, &without);
+    buf_init(&without, 1024);
+    unbound_devices_explain("", false, &without);
     if (s->best_count > 1)
         return err_set(err, E_NOT_FOUND,
                        "several disks were flashed from the same image, and the firmware does not "
                        "say which one it booted: %s. Remove or erase the copies",
                        buf_cstr(&s->seen));
-    return err_set(err, E_NOT_FOUND, "%s%s is not there. Disks: %s.%s%s%s",
+    return err_set(err, E_NOT_FOUND, "%s%s is not there. Disks: %s%s%s",
                    s->device    ? "the disk "
                    : s->guid[0] ? "the disk with partition "
                                 : "a disk with Keelson's partitions",
                    s->device ? s->device : s->guid, buf_len(&s->seen) ? buf_cstr(&s->seen) : "none",
-                   buf_len(&without) ? " No driver for " : "", buf_cstr(&without),
-                   buf_len(&without) ? ": add it with make image MODULES=NAME" : "");
+                   buf_len(&without) ? "; " : ".", buf_cstr(&without));
 }
 
 int boot_disk_find(const char *named, bool trial_known, char ret_path[BLOCK_PATH], struct err *err)

@@ -83,10 +83,12 @@ static void find_panic(struct arena *a, int64_t since_s, char reason[REASON_BYTE
             read_panic(*path, reason);
 }
 
-static bool watchdog_caused_reset(struct arena *a)
+bool crash_record_has_watchdog_reset(void)
 {
-    for (const char *const *dir = sysfs_list(a, "/sys/class/watchdog/*"); *dir; dir++)
-        if (strtoul(sysfs_text(a, *dir, "bootstatus"), NULL, 0) & WATCHDOG_CAUSED_RESET)
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, ARENA_BYTES);
+    for (const char *const *dir = sysfs_list(&a, "/sys/class/watchdog/*"); *dir; dir++)
+        if (strtoul(sysfs_text(&a, *dir, "bootstatus"), NULL, 0) & WATCHDOG_CAUSED_RESET)
             return true;
     return false;
 }
@@ -101,6 +103,6 @@ void crash_record_find(int64_t since_s, struct buf *out)
         buf_puts(out, "the node hung, and the software watchdog restarted it");
     else if (reason[0])
         buf_printf(out, "kernel panic: %s", reason);
-    else if (watchdog_caused_reset(&a))
+    else if (crash_record_has_watchdog_reset())
         buf_puts(out, "the node hung, and the hardware watchdog restarted it");
 }

@@ -18,6 +18,8 @@ int crash_record_mount(struct err *err) MUST_CHECK;
 /* Loads the software watchdog, which panics when it expires, and has panics recorded in any case.
  * Fails if there is no software watchdog. */
 int crash_record_prepare(struct err *err) MUST_CHECK;
+/* Whether a watchdog whose driver is loaded says that it has caused this boot. */
+bool crash_record_has_watchdog_reset(void);
 /* Appends a description, or nothing. Records outside EFI variables count if they are not older
  * than since_s. */
 void crash_record_find(int64_t since_s, struct buf *out);

@@ -174,20 +174,6 @@ int modules_create_static_nodes(struct err *err)
     return rc;
 }
 
-void modules_list_without_driver(const char *pci_class, struct buf *out)
-{
-    CLEANUP_ARENA struct arena a;
-    arena_init(&a, ARENA_BYTES);
-    for (const char *const *dir = sysfs_list(&a, "/sys/bus/pci/devices/*"); *dir; dir++) {
-        const char *driver = arena_printf(&a, "%s/driver", *dir);
-        const char *vendor = sysfs_text(&a, *dir, "vendor"),
-                   *device = sysfs_text(&a, *dir, "device");
-        if (driver && vendor[0] && device[0] && !file_exists(FILE_HERE, driver) &&
-            str_starts(str_of(sysfs_text(&a, *dir, "class")), str_of(pci_class)))
-            buf_printf(out, "%sPCI %s:%s", buf_len(out) ? ", " : "", vendor + 2, device + 2);
-    }
-}
-
 static bool is_in_use(struct arena *a, const char *name)
 {
     const char *dir = arena_printf(a, "/sys/module/%s", name);

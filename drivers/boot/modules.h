@@ -23,8 +23,6 @@ int modules_load_for_all_devices(struct err *err) MUST_CHECK;
 void modules_forget_tried(void);
 /* Creates the device nodes, such as /dev/net/tun, whose first use loads their module. */
 int modules_create_static_nodes(struct err *err) MUST_CHECK;
-/* Appends "PCI vvvv:dddd" for each device of this class that has no driver, separated by commas. */
-void modules_list_without_driver(const char *pci_class, struct buf *out);
 /* Appends a space and the name of each module of the image that drives a device, or has another
  * user than a module. */
 void modules_list_in_use(struct buf *out);

@@ -1,10 +1,10 @@
-/* What the kernel has recorded: I/O errors, errors of ext4, and panics. See faults.h. */
-#include <errno.h>
+/* What the kernel has recorded: errors of ext4, and how earlier boots ended. See faults.h. */
 #include <inttypes.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "drivers/boot/crash_record.h"
+#include "drivers/boot/shutdown_record.h"
 #include "drivers/boot/sysfs.h"
 #include "drivers/host/faults_int.h"
 #include "drivers/host/inventory.h"
@@ -13,7 +13,7 @@
 #include "lib/codec/fault_text.h"
 #include "lib/port/file.h"
 
-enum { KMSG_RECORD_BYTES = 8192, DUMP_MAX_BYTES = 1024 * 1024 + 1, TEXT_BYTES = 8192 };
+enum { DUMP_MAX_BYTES = 1024 * 1024 + 1, TEXT_BYTES = 8192 };
 
 /* ---- shared ---- */
 
@@ -33,6 +33,17 @@ void faults_add(const struct faults *f, struct observation o, const char *fmt, .
         json_set_cstr(a, item, "epoch", o.epoch);
     if (o.count)
         json_set_cstr(a, item, "message", message);
+}
+
+void faults_make_note(const struct faults *f)
+{
+    json_set_bool(f->arena, json_at(f->observations, json_count(f->observations) - 1),
+                  "acknowledged", true);
+}
+
+const char *faults_boot_id(const struct faults *f)
+{
+    return sysfs_text(f->arena, f->root, "proc/sys/kernel/random/boot_id");
 }
 
 const char *faults_text(const struct faults *f, const char *fmt, ...)
@@ -111,68 +122,6 @@ const char *faults_file_system_label(const struct faults *f, const char *directo
                        device[0] ? ")" : "");
 }
 
-/* ---- I/O errors ---- */
-
-/* The last error of each disk in the kernel's log: {DISK: {sequence, text}}. */
-static struct json *read_io_errors(const struct faults *f)
-{
-    struct arena *a = f->arena;
-    struct json *errors = json_new(a, JSON_OBJECT);
-    CLEANUP_FD int fd = -1;
-    char record[KMSG_RECORD_BYTES];
-    if (file_open_nonblocking(FILE_HERE, faults_text(f, "%s/dev/kmsg", f->root), &fd, NULL) < 0)
-        return errors;
-    /* EPIPE: records have been overwritten meanwhile. */
-    for (ssize_t n; (n = read(fd, record, sizeof record)) > 0 || (n < 0 && errno == EPIPE);) {
-        struct io_error e;
-        for (struct str rest = str_make(record, n > 0 ? (size_t)n : 0), line;
-             rest.n && str_split(&rest, '\n', &line);) {
-            if (!fault_text_io_error(line, &e))
-                continue;
-            struct json *last = json_object_at(a, errors, faults_text(f, STR_FMT, STR_ARG(e.disk)));
-            json_set_i64(a, last, "sequence", e.sequence);
-            json_set_cstr(
-                a, last, "text",
-                faults_text(f, "%s (" STR_FMT ")", e.is_write ? "write" : "read", STR_ARG(e.kind)));
-        }
-    }
-    return errors;
-}
-
-static const struct json *find_disk(const struct json *disks, struct str name)
-{
-    const struct json *d = json_first(disks);
-    while (d && !str_eq(json_path_str(d, "name"), name))
-        d = d->next;
-    return d;
-}
-
-/* The source is the kernel's name, as in its log: a disk that takes the name of a failed one must
- * not raise the old errors again. */
-void faults_observe_io_errors(const struct faults *f)
-{
-    const struct json *errors = read_io_errors(f);
-    const char *boot_id = sysfs_text(f->arena, f->root, "proc/sys/kernel/random/boot_id");
-    const struct json *disks = json_count(errors) ? faults_disks(f) : NULL;
-    for (const struct json *last = json_first(errors); last; last = last->next) {
-        const char *name = faults_text(f, STR_FMT, STR_ARG(last->key));
-        const struct json *d = find_disk(disks, last->key);
-        const char *size = sysfs_text(f->arena, f->root, faults_text(f, "sys/block/%s/size", name));
-        if (!d && size[0] && !cstr_eq(size, "0"))
-            continue;
-        faults_add(f,
-                   (struct observation){FINDING_IO_ERRORS, name, boot_id,
-                                        json_path_i64(last, "sequence", 0) + 1},
-                   "the disk %s has failed to %s%s. Copy its volumes, check its cable and power "
-                   "supply, and replace it if this recurs",
-                   d ? faults_disk_label(f, d) : name, json_path_cstr(last, "text"),
-                   d ? "" : ", and has disappeared");
-        if (!d) /* the caller knows what kind of disk it was */
-            json_set_bool(f->arena, json_at(f->observations, json_count(f->observations) - 1),
-                          "absent", true);
-    }
-}
-
 /* ---- ext4 ---- */
 
 void faults_observe_ext4_errors(const struct faults *f, const char *directory, const char *name,
@@ -235,11 +184,37 @@ void faults_observe_panic(const struct faults *f)
                    reason);
 }
 
+/* A panic is a finding of its own. */
+void faults_observe_shutdown(const struct faults *f, bool expects_power_loss)
+{
+    struct unclean_shutdown s;
+    if (!shutdown_record_read(f->data_dir, &s))
+        return;
+    const bool is_unknown = s.cause == SHUTDOWN_UNKNOWN;
+    if (s.cause == SHUTDOWN_WATCHDOG)
+        faults_add(f, (struct observation){FINDING_UNCLEAN_SHUTDOWN, "watchdog", s.ended_id, 1},
+                   "the machine hung, and its watchdog reset it. Read the end of that boot's log. "
+                   "If this recurs, update the firmware and test the memory");
+    faults_add(f,
+               (struct observation){FINDING_UNCLEAN_SHUTDOWN, "power", s.ended_id,
+                                    is_unknown && !expects_power_loss},
+               "the machine was not shut down cleanly: it lost power, or was reset without a "
+               "record of the cause. Check its power supply, and read the end of that boot's log. "
+               "If it is switched off like this on purpose, set node.power_loss to note");
+    if (expects_power_loss)
+        faults_make_note(f);
+    const bool is_noted = is_unknown && expects_power_loss && cstr_eq(s.next_id, faults_boot_id(f));
+    faults_add(f, (struct observation){FINDING_POWER_LOSS, "power", s.ended_id, is_noted},
+               "the machine was not shut down before this boot: it lost power or was reset");
+    faults_make_note(f);
+}
+
 int64_t faults_fingerprint(const struct faults *f)
 {
-    uint64_t sum = 0;
-    for (const struct json *e = json_first(read_io_errors(f)); e; e = e->next)
-        sum += (uint64_t)json_path_i64(e, "sequence", 0) + 1;
+    uint64_t sum = faults_log_fingerprint(f);
+    struct unclean_shutdown unclean;
+    if (shutdown_record_read(f->data_dir, &unclean))
+        sum += str_hash_stable(str_of(unclean.ended_id));
     for (const char *const *dir = sysfs_list(f->arena, faults_text(f, "%s/sys/fs/ext4/*", f->root));
          *dir; dir++) {
         const char *count = sysfs_text(f->arena, *dir, "errors_count");

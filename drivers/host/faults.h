@@ -15,10 +15,13 @@ struct faults {
     int probe_ms;              /* after which a disk counts as not responding */
 };
 
-/* Changes when one of the next three functions has something new. It reads no disk but that of the
+/* Changes when one of the next four functions has something new. It reads no disk but that of the
  * data directory. */
 int64_t faults_fingerprint(const struct faults *f);
-void faults_observe_io_errors(const struct faults *f);
+/* I/O errors, machine checks, memory errors, NIC hangs and controller resets. */
+void faults_observe_kernel_log(const struct faults *f);
+/* Only the appliance records its shutdowns. expects_power_loss: that is only a note. */
+void faults_observe_shutdown(const struct faults *f, bool expects_power_loss);
 void faults_observe_panic(const struct faults *f);
 /* name: of a data disk; NULL for the data directory. appliance: it runs e2fsck by itself. */
 void faults_observe_ext4_errors(const struct faults *f, const char *directory, const char *name,
@@ -32,7 +35,7 @@ void faults_observe_repair(const struct faults *f, const char *directory, const 
 
 /* faults_observe_repair for each of {NAME: DIRECTORY}. */
 bool faults_observe_data_disk_repairs(const struct faults *f, const struct json *directories);
-/* Leaves out the disks that sleep. */
+/* Leaves out the disks that sleep, and names those that give no data in a note. */
 bool faults_observe_smart(const struct faults *f);
 
 #endif

@@ -13,6 +13,10 @@ struct observation {
 
 void faults_add(const struct faults *f, struct observation o, const char *fmt, ...)
     PRINTF_LIKE(3, 4);
+/* Makes the last observation one that needs no acknowledgement. */
+void faults_make_note(const struct faults *f);
+const char *faults_boot_id(const struct faults *f);
+uint64_t faults_log_fingerprint(const struct faults *f);
 /* In the arena; "" if that is out of memory. */
 const char *faults_text(const struct faults *f, const char *fmt, ...) PRINTF_LIKE(2, 3);
 

@@ -12,6 +12,7 @@
 #include "lib/port/file.h"
 
 enum { SECTOR_BYTES = 512, VPD_HEADER_BYTES = 4 };
+enum { STAT_COUNTERS = 8 }; /* of reads and writes; the later ones count other commands too */
 enum { PLAUSIBLE_MIN_C = -40, PLAUSIBLE_MAX_C = 150 }; /* inputs without a sensor read beyond */
 
 static const char *join(struct arena *a, const char *dir, const char *rest)
@@ -281,11 +282,31 @@ static void add_sensor(struct arena *a, struct json *sensors, const char *dir, c
         put_text(a, sensor, "label", name);
 }
 
+/* Reading the temperature of a hard disk can wake it or keep it awake. So it is read only if the
+ * disk's I/O counters have changed since the last time. */
+static bool is_idle_hard_disk(struct arena *a, const char *root, const char *sensor_dir)
+{
+    const char *dir = resolve(a, sensor_dir, "device/block/*");
+    if (!dir[0] || !number(a, dir, "queue/rotational", 0))
+        return false;
+    const char *path = arena_printf(a, "%s/run/keelson-io-%s", root, sysfs_name(dir));
+    struct str rest = str_of(sysfs_text(a, dir, "stat")), word;
+    const char *counters = rest.p;
+    for (int column = 0; column < STAT_COUNTERS && str_split(&rest, ' ', &word);)
+        column += word.n > 0;
+    const struct str now = str_trim(str_make(counters, strlen(counters) - rest.n));
+    if (!path || str_eq(now, sysfs_bytes(a, "", path)))
+        return true;
+    (void)!file_write_atomic(FILE_HERE, path, now, 0600, &(struct err){0});
+    return false;
+}
+
 struct json *inventory_temperatures(struct arena *a, const char *root)
 {
     struct json *sensors = json_new(a, JSON_ARRAY);
     for (const char *const *dir = sysfs_list(a, join(a, root, "sys/class/hwmon/*")); *dir; dir++) {
-        if (cstr_eq(sysfs_text(a, *dir, "device/power/runtime_status"), "suspended"))
+        if (cstr_eq(sysfs_text(a, *dir, "device/power/runtime_status"), "suspended") ||
+            is_idle_hard_disk(a, root, *dir))
             continue;
         for (const char *const *input = sysfs_list(a, join(a, *dir, "temp*_input"));
              *input && json_count(sensors) < INVENTORY_SENSORS_MAX; input++)

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # timeout: 1800
 """docs/operate/findings.md on an appliance with UEFI: a worn NVMe disk with a bad sector and a damaged directory, a healthy SATA
-disk, and a kernel panic."""
+disk, a kernel panic, and a power cut."""
 
 import json
 import re
@@ -78,10 +78,25 @@ def a_panic_is_named_and_the_reboot_changes_no_other_finding(g: Guest) -> None:
     until(lambda: keelson(g, "health"), lambda text: "is healthy" in text and "Note: node1: acknowledged: the disk nvme0n1" in text, PATIENCE, pause=3)
 
 
+def a_power_cut_is_named_and_a_shutdown_is_not(g: Guest) -> None:
+    def counts() -> list[int]:
+        return [f["count"] for f in g.api().get("nodemachine", "node1")["status"]["findings"] if f["reason"] == "UncleanShutdown"]
+    position = len(g.console())
+    g.monitor("sendkey ctrl-alt-delete")
+    g.wait(r"boot ms: .*Ready \d+[,\s]", 900, position)
+    until(lambda: keelson(g, "health"), lambda text: "is healthy" in text, PATIENCE, pause=3)
+    assert counts() == []
+    position = len(g.console())
+    g.monitor("system_reset")
+    g.wait(r"boot ms: .*Ready \d+[,\s]", 900, position)
+    wait_problem(g, "was not shut down cleanly: it lost power")
+
+
 if __name__ == "__main__":
     guest = Guest(Path(cluster.BUILD, "test-findings-long"))
     try:
         sys.exit(steps.run([a_worn_disk_and_a_repair_are_named, a_bad_sector_is_named,
-                            a_panic_is_named_and_the_reboot_changes_no_other_finding], guest))
+                            a_panic_is_named_and_the_reboot_changes_no_other_finding,
+                            a_power_cut_is_named_and_a_shutdown_is_not], guest))
     finally:
         guest.down()

@@ -152,7 +152,8 @@ class Cluster(hosts.Hosts):
 
         def health_names_it() -> bool:
             health = subprocess.run([self.binary, "health", "--kubeconfig", kubeconfig], capture_output=True, text=True, check=False)
-            return bool(health.returncode) and any(dead in line and not line.startswith("Note") for line in health.stdout.splitlines())
+            return bool(health.returncode) and any(dead in line and not line.startswith("Note") and "keelson acknowledge" not in line
+                                                   for line in health.stdout.splitlines())
         return {"endpoints withdrawn": endpoints_withdrawn,
                 "node address withdrawn": lambda: self.host(dead).address not in self.ingress_addresses(observer),
                 "Deployment responds": lambda: self.request(observer, self.ips[deployment], 0.5).node, "health names it": health_names_it}

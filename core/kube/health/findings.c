@@ -74,12 +74,14 @@ const struct json *health_findings_observe(struct arena *a, struct json *list,
     const bool began_again =
         json_get(observation, "epoch") && !has_same(item, observation, "epoch");
     const bool is_worse = count > 0 && (count > before || began_again), is_new = !item;
-    if ((!is_worse && count == before) || (is_new && (!is_worse || !make_room(list))))
+    const bool dismisses = is_acknowledged(observation) && !is_acknowledged(item);
+    if ((!is_worse && count == before && !dismisses) || (is_new && (!is_worse || !make_room(list))))
         return NULL;
     if (is_new)
         item = json_append(a, list, json_clone(a, observation));
     count_change(a, item);
     json_set_i64(a, item, "count", count);
+    copy_member(a, item, observation, "acknowledged");
     if (!is_worse)
         return NULL;
     copy_member(a, item, observation, "epoch");
@@ -87,7 +89,8 @@ const struct json *health_findings_observe(struct arena *a, struct json *list,
     if (!is_new && !is_acknowledged(item))
         return NULL;
     raise_item(a, item, now_ms);
-    return item;
+    copy_member(a, item, observation, "acknowledged");
+    return is_acknowledged(item) ? NULL : item;
 }
 
 void health_findings_acknowledge(struct arena *a, struct json *list, struct str ids)
@@ -129,15 +132,23 @@ static bool warns_of_present_disk(const struct json *item, const struct json *ma
            json_path_i64(item, "count", 0) > 0;
 }
 
+static bool is_note(const struct json *item)
+{
+    const struct str reason = json_path_str(item, "reason");
+    return str_is(reason, FINDING_POWER_LOSS) || str_is(reason, FINDING_DISKS_NOT_WATCHED);
+}
+
 static bool has_known_reason(const struct json *item)
 {
-    static const char *const reasons[] = {FINDING_DISK_WARNING, FINDING_IO_ERRORS,
+    static const char *const reasons[] = {FINDING_DISK_WARNING,       FINDING_IO_ERRORS,
                                           FINDING_FILE_SYSTEM_ERRORS, FINDING_REPAIR,
-                                          FINDING_KERNEL_PANIC};
+                                          FINDING_KERNEL_PANIC,       FINDING_UNCLEAN_SHUTDOWN,
+                                          FINDING_MACHINE_CHECK,      FINDING_MEMORY_ERRORS,
+                                          FINDING_NIC_HANG,           FINDING_CONTROLLER_RESET};
     for (size_t i = 0; i < sizeof reasons / sizeof reasons[0]; i++)
         if (str_is(json_path_str(item, "reason"), reasons[i]))
             return true;
-    return false;
+    return is_note(item);
 }
 
 /* The node writes the list, and a reason becomes a metric's label, so both are bounded here. A
@@ -161,6 +172,8 @@ void health_findings_check(struct health_report *r, const struct json *node,
                               name, message, name, id);
         else if (warns_of_present_disk(item, machine))
             health_report_add(r, finding, "%s: acknowledged: %s", name, message);
+        else if (is_note(item) && json_path_i64(item, "count", 0) > 0)
+            health_report_add(r, finding, "%s: %s", name, message);
         if (json_count(r->problems) > index) {
             json_set_cstr(r->arena, json_at(r->problems, index), "id", id);
             r->unacknowledged++;

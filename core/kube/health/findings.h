@@ -24,7 +24,8 @@ void health_findings_acknowledge(struct arena *a, struct json *list, struct str 
 void health_findings_merge(struct arena *a, struct json *list, const struct json *other);
 
 /* Adds a problem with its `id` for each raised item, and a note for each acknowledged warning of a
- * disk that the machine still has. machine: the status of the node's NodeMachine, or NULL. */
+ * disk that the machine still has, and for the reasons that are only notes.
+ * machine: the status of the node's NodeMachine, or NULL. */
 void health_findings_check(struct health_report *r, const struct json *node,
                            const struct json *machine);
 

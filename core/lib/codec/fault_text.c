@@ -11,18 +11,38 @@ static bool contains(struct str text, const char *part)
     return str_find(text, str_of(part)) >= 0;
 }
 
-/* "3,512,8123456,-;I/O error, dev sda, sector 2048 op 0x0:(READ) flags 0x0 ..." */
-bool fault_text_io_error(struct str line, struct io_error *ret_error)
+/* "3,512,8123456,-;TEXT" */
+bool fault_text_record(struct str line, struct kernel_record *ret_record)
 {
     enum { KERNEL_PRIORITIES = 8 }; /* what programs write has another facility */
-    const struct str device = STR(", dev ");
-    struct str head, priority, sequence;
-    struct io_error e = {0};
+    struct str head, priority, number;
     uint64_t level;
+    int64_t sequence;
     if (!str_split(&line, ';', &head) || !line.n || !str_split(&head, ',', &priority) ||
-        !str_split(&head, ',', &sequence) || str_to_u64(priority, &level) < 0 ||
-        level >= KERNEL_PRIORITIES || str_to_i64(sequence, &e.sequence) < 0 || e.sequence < 0)
+        !str_split(&head, ',', &number) || str_to_u64(priority, &level) < 0 ||
+        level >= KERNEL_PRIORITIES || str_to_i64(number, &sequence) < 0 || sequence < 0)
         return false;
+    *ret_record = (struct kernel_record){sequence, (unsigned)level, line};
+    return true;
+}
+
+bool fault_text_split(struct str text, struct str *ret_prefix, struct str *ret_rest)
+{
+    const ptrdiff_t end = str_find(text, STR("\\x0a"));
+    text.n = end < 0 ? text.n : (size_t)end;
+    const ptrdiff_t at = str_find(text, STR(": "));
+    if (at < 0)
+        return false;
+    *ret_prefix = str_make(text.p, (size_t)at);
+    *ret_rest = after(text, (size_t)at + 2);
+    return true;
+}
+
+/* "I/O error, dev sda, sector 2048 op 0x0:(READ) flags 0x0 ..." */
+bool fault_text_io_error(struct str line, struct io_error *ret_error)
+{
+    const struct str device = STR(", dev ");
+    struct io_error e = {0};
     const ptrdiff_t at = str_find(line, device);
     if (at < 0)
         return false;

@@ -4,14 +4,24 @@
 
 #include "lib/base/str.h"
 
+struct kernel_record {
+    int64_t sequence; /* in this boot */
+    unsigned level;   /* 0 (emergency) to 7 (debug) */
+    struct str text;
+};
+
+/* Whether a line of /dev/kmsg is a message of the kernel, and not of a program. */
+bool fault_text_record(struct str line, struct kernel_record *ret_record);
+/* Splits the first line of a message at its first ": ", which follows the device's name. */
+bool fault_text_split(struct str text, struct str *ret_prefix, struct str *ret_rest);
+
 struct io_error {
-    int64_t sequence; /* of the record, in this boot */
-    struct str kind;  /* such as "critical medium error" */
-    struct str disk;  /* such as "sda" */
+    struct str kind; /* such as "critical medium error" */
+    struct str disk; /* such as "sda" */
     bool is_write;
 };
 
-/* Whether a line of /dev/kmsg is the block layer's report of a failed read, write or flush. */
+/* Whether a message is the block layer's report of a failed read, write or flush. */
 bool fault_text_io_error(struct str line, struct io_error *ret_error);
 
 /* Finds the panic in a dump of pstore. ret_line begins with the time since that boot. */

@@ -83,28 +83,108 @@ void smart_add_ata_status(struct smart_warnings *w, struct ata_registers registe
         add_flag(w, "its SMART status is FAILED");
 }
 
-void smart_add_ata_attributes(struct smart_warnings *w, const uint8_t data[SMART_PAGE_BYTES],
-                              bool rotational)
+bool smart_parse_ata_identity(const uint8_t page[SMART_PAGE_BYTES], struct ata_identity *identity)
 {
-    enum { FIRST = 2, COUNT = 30, BYTES = 12, AT_RAW = 5 };
-    static const struct {
-        const char *name;
-        uint8_t id;
-        bool only_rotational; /* some SSDs count other things there */
-    } counters[] = {{"reallocated sectors", 5, false},
-                    {"uncorrectable errors", 187, false},
-                    {"pending sectors", 197, false},
-                    {"offline uncorrectable sectors", 198, true}};
+    enum { AT_MODEL = 2 * 27, AT_FEATURES = 2 * 84, AT_ROTATION = 2 * 217, NOT_ROTATING = 1 };
+    enum { VALID_MASK = 0xc000, VALID = 0x4000, GENERAL_LOGS = 1 << 5 };
+    /* Crucial and Micron count ECC events that pass, and OCZ counts failed reads of the flash. */
+    static const char *const redefining[] = {"CT", "Crucial", "Micron", "MTFD", "OCZ"};
+    const uint64_t rotation = le_get(page + AT_ROTATION, 2);
+    char model[8];
+    for (size_t i = 0; i < sizeof model; i++)
+        model[i] = (char)page[AT_MODEL + (i ^ 1)];
+    if (!model[0])
+        return false;
+    if (rotation)
+        identity->is_ssd = rotation == NOT_ROTATING;
+    identity->has_general_logs =
+        (le_get(page + AT_FEATURES, 2) & (VALID_MASK | GENERAL_LOGS)) == (VALID | GENERAL_LOGS);
+    identity->redefines_pending = false;
+    for (size_t i = 0; i < sizeof redefining / sizeof redefining[0]; i++)
+        identity->redefines_pending |=
+            str_starts(str_make(model, sizeof model), str_of(redefining[i]));
+    return true;
+}
+
+enum { FIRST_ATTRIBUTE = 2, ATTRIBUTE_BYTES = 12, ATTRIBUTES_END = 2 + 30 * ATTRIBUTE_BYTES };
+
+static bool has_checksum(const uint8_t page[SMART_PAGE_BYTES])
+{
     uint8_t sum = 0;
     for (size_t i = 0; i < SMART_PAGE_BYTES; i++)
-        sum = (uint8_t)(sum + data[i]);
-    for (size_t c = 0; sum == 0 && c < sizeof counters / sizeof counters[0]; c++)
-        for (const uint8_t *p = data + FIRST; p < data + FIRST + (size_t)COUNT * BYTES; p += BYTES)
-            if (p[0] == counters[c].id && (rotational || !counters[c].only_rotational)) {
-                /* Vendors keep other data in the upper bytes. */
-                add_counter(w, counters[c].name, le_get(p + AT_RAW, 2));
-                break;
-            }
+        sum = (uint8_t)(sum + page[i]);
+    return sum == 0;
+}
+
+static const uint8_t *find_attribute(const uint8_t page[SMART_PAGE_BYTES], uint8_t id)
+{
+    for (size_t at = FIRST_ATTRIBUTE; at < ATTRIBUTES_END; at += ATTRIBUTE_BYTES)
+        if (page[at] == id)
+            return page + at;
+    return NULL;
+}
+
+/* Vendors keep other data in the upper bytes of the raw value. */
+static void add_raw(struct smart_warnings *w, const uint8_t data[SMART_PAGE_BYTES], uint8_t id,
+                    const char *name)
+{
+    enum { AT_RAW = 5 };
+    const uint8_t *attribute = find_attribute(data, id);
+    if (attribute)
+        add_counter(w, name, le_get(attribute + AT_RAW, 2));
+}
+
+/* The SMART status covers only the attributes that predict a failure, and not those of wear. A
+ * threshold of 0 is never reached, and temperatures pass. */
+static void add_if_at_threshold(struct smart_warnings *w, const uint8_t *attribute,
+                                const uint8_t thresholds[SMART_PAGE_BYTES])
+{
+    enum { AT_THRESHOLD = 1, AT_VALUE = 3, AIRFLOW_TEMPERATURE = 190, TEMPERATURE = 194 };
+    const uint8_t id = attribute[0], *entry = find_attribute(thresholds, id);
+    char text[64];
+    if (!entry || !entry[AT_THRESHOLD] || attribute[AT_VALUE] > entry[AT_THRESHOLD] ||
+        id == AIRFLOW_TEMPERATURE || id == TEMPERATURE)
+        return;
+    STR_MUST_FORMAT(text, sizeof text, "its attribute %u has reached its threshold", id);
+    add_flag(w, text);
+}
+
+bool smart_add_ata_attributes(struct smart_warnings *w, const uint8_t data[SMART_PAGE_BYTES],
+                              const uint8_t thresholds[SMART_PAGE_BYTES],
+                              struct ata_identity identity)
+{
+    const bool has_thresholds = has_checksum(thresholds);
+    bool has_attributes = false;
+    if (!has_checksum(data))
+        return false;
+    for (size_t at = FIRST_ATTRIBUTE; at < ATTRIBUTES_END; at += ATTRIBUTE_BYTES) {
+        has_attributes |= data[at] != 0;
+        if (data[at] && has_thresholds)
+            add_if_at_threshold(w, data + at, thresholds);
+    }
+    if (!identity.is_ssd) /* an SSD retires blocks as it ages, down to its threshold */
+        add_raw(w, data, 5, "reallocated sectors");
+    add_raw(w, data, 187, "uncorrectable errors");
+    if (!identity.is_ssd || !identity.redefines_pending)
+        add_raw(w, data, 197, "pending sectors");
+    if (!identity.is_ssd) /* some SSDs count all their reads there */
+        add_raw(w, data, 198, "offline uncorrectable sectors");
+    return has_attributes;
+}
+
+enum { STATISTICS_LOG = 4, SSD_PAGE = 7 };
+
+bool smart_ata_has_ssd_statistics(const uint8_t directory[SMART_PAGE_BYTES])
+{
+    return le_get(directory + (size_t)2 * STATISTICS_LOG, 2) > SSD_PAGE;
+}
+
+void smart_add_ata_ssd_statistics(struct smart_warnings *w, const uint8_t page[SMART_PAGE_BYTES])
+{
+    enum { AT_PAGE_NUMBER = 2, AT_PERCENTAGE_USED = 8, AT_FLAGS = 15, SUPPORTED_AND_VALID = 0xc0 };
+    if (page[AT_PAGE_NUMBER] == SSD_PAGE && page[AT_PERCENTAGE_USED] >= 100 &&
+        (page[AT_FLAGS] & SUPPORTED_AND_VALID) == SUPPORTED_AND_VALID)
+        add_flag(w, "its rated endurance is used up");
 }
 
 /* ---- eMMC ---- */

@@ -55,11 +55,14 @@ enum boot_step {
     STEP_SYSTEM_IMAGE,   /* directory, if there is an image. Also makes the root read-only */
     STEP_BOOT_PARTITION, /* creates that of slot b */
     STEP_KERNEL,         /* settings, which the executor adds. Applies their `kernel:` */
-    STEP_MODULES,        /* -> problem: the devices that have no driver */
+    STEP_MODULES,        /* -> problem: why devices have no driver */
     STEP_LINKS,          /* -> has_nocloud, problem: another format's label. Updates /dev's links */
 
-    STEP_SEED,             /* directory -> seconds: the time when the random seed was last saved */
-    STEP_PANIC_LOG,        /* directory. Moves a kernel panic from pstore to the log */
+    /* directory -> seconds: when the random seed was last saved. Records that a boot is running. */
+    STEP_SEED,
+    /* directory, checked: the watchdogs have their drivers -> problem, if it has recorded a reset
+     * or a power loss. Also moves a kernel panic from pstore to the log. */
+    STEP_PANIC_LOG,
     STEP_TRIM,             /* directory. Discards free blocks, unless that was done this week */
     STEP_WRITE_KUBECONFIG, /* FILE. To the ESP */
     STEP_REMOVE_RECOVERY_KEY,

@@ -82,6 +82,8 @@
     X(TYPED_TRIALS, 5, OLD_RELEASE, "") \
     /* A configuration may set the periods after a node's failure. */ \
     X(NODE_FAILURE_KEYS, 5, OLD_RELEASE, "") \
+    /* A configuration may turn the watchdog off, and make a power loss a note. */ \
+    X(SHUTDOWN_KEYS, 5, OLD_RELEASE, "") \
     /* A deleted volume's record has its claim's metadata, which makes it too long for 0.4.0. */ \
     X(CLAIM_METADATA, 5, OLD_RELEASE, "") \
     /* Volume backups and restores are VolumeJobs, and a claim in a Backup's status has the reason \

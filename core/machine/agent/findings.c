@@ -170,9 +170,11 @@ static void follow_data_disks(struct findings *f)
     f->data_disks_hash = hash;
 }
 
+/* Most disks get their drivers after the first scan of a boot. */
 static void follow_disks(struct findings *f)
 {
     CLEANUP_ARENA struct arena a;
+    uint64_t hash = 0;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     for (const struct json *d = json_first(machine_agent_get_status(f->agent, &a, "disks")); d;
          d = d->next) {
@@ -181,7 +183,12 @@ static void follow_disks(struct findings *f)
             map_remove(&f->fixed_disks, name);
         else if (map_set(&f->fixed_disks, name, f, NULL) < 0)
             return; /* until the next sample */
+        else
+            hash += str_hash(name) ^ str_hash(json_path_str(d, "serial"));
     }
+    if (hash != f->disks_hash)
+        f->due |= 1 << FINDINGS_SCAN_SMART;
+    f->disks_hash = hash;
 }
 
 void findings_sample(struct findings *f, const struct json *fingerprint)

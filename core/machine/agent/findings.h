@@ -3,8 +3,8 @@
  * survives a reboot if either the API or the node's disk can be written.
  *
  * All scans run at the start. After that, errors are read when the fingerprint of the hardware's
- * scan changes, a data disk's lost+found when the data disks change, and the rest once in
- * FINDINGS_INTERVAL_MS.
+ * scan changes, a data disk's lost+found when the data disks change, SMART when the fixed disks
+ * change, and all but the second once in FINDINGS_INTERVAL_MS.
  */
 #ifndef MACHINE_FINDINGS_H
 #define MACHINE_FINDINGS_H
@@ -25,7 +25,7 @@ struct findings {
     unsigned incomplete;    /* the same: they have left out a disk */
     int running;            /* a findings_scan, or -1 */
     int64_t fingerprint, routine_ms;
-    uint64_t data_disks_hash;
+    uint64_t data_disks_hash, disks_hash;
 };
 
 void findings_init(struct findings *f, struct machine_agent *agent);

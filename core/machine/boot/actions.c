@@ -79,6 +79,9 @@ static struct boot_arguments arguments_of(const struct boot *b, enum boot_step s
     case STEP_MOUNT_STATE:
         a.checked = b->states[REGION_DISK] == BOOT_DISK_MOUNTING_CHECKED;
         break;
+    case STEP_PANIC_LOG:
+        a.checked = boot_has(b, BOOT_HAS_DEVICES);
+        break;
     case STEP_RESET:
         a.keep_configuration = b->disk.keep_configuration;
         break;

@@ -75,9 +75,7 @@ void boot_devices_modules_loaded(struct boot *b, const struct boot_result *r)
 {
     char text[BOOT_TEXT_BYTES] = "";
     if (r->problem.n)
-        str_shorten_format(text, sizeof text,
-                           "no driver for " STR_FMT ": add it with make image MODULES=NAME",
-                           STR_ARG(r->problem));
+        str_shorten(text, sizeof text, r->problem);
     if (!b->system_image_failed)
         boot_show(b, BOOT_NOTICE_DRIVERS, text);
     /* In a trial the software watchdog must expire first, because its panic is recorded. */
@@ -91,6 +89,8 @@ void boot_devices_links_updated(struct boot *b, const struct boot_result *r)
 {
     if (!boot_has(b, BOOT_HAS_DEVICES))
         boot_request(b, STEP_KERNEL, 0);
+    if (!boot_has(b, BOOT_HAS_DEVICES) && b->options.medium == BOOT_FROM_DISK)
+        boot_request(b, STEP_PANIC_LOG, 0); /* again, if it has run without the watchdogs */
     if (b->states[REGION_NODE] == BOOT_NODE_RESTARTING)
         boot_set_timer(b, BOOT_TIMER_RESTART, 0);
     if (!b->config.from_nocloud && r->problem.n)

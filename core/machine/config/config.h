@@ -18,6 +18,7 @@ enum { CONFIG_NODE_IP = 128, CONFIG_AUTH_WEBHOOKS = 32768 };
 /* The sections of the settings for which the supervisor starts a child, if they are present. */
 struct config_sections {
     bool kernel, firewall;
+    bool no_watchdog; /* kernel.watchdog is false */
 };
 
 /* What the supervisor needs itself, and what it passes to the roles unparsed. */

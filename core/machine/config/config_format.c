@@ -6,6 +6,8 @@
 const struct config_addition config_additions[] = {
     {"node_failure", GATE_NODE_FAILURE_KEYS, NULL},
     {"api.default_toleration_seconds", GATE_NODE_FAILURE_KEYS, NULL},
+    {"kernel.watchdog", GATE_SHUTDOWN_KEYS, NULL},
+    {"node.power_loss", GATE_SHUTDOWN_KEYS, NULL},
     {0},
 };
 

@@ -49,6 +49,9 @@ bool config_kernel_affects_network(const struct json *before, const struct json 
         {"kernel.module_options.*", .type = CONFIG_TEXT, .max = 1024,                            \
          .ok = config_module_options_ok,                                                         \
          .expected = "one line of options, like \"nbds_max=4 max_part=0\""},                     \
+        {"kernel.watchdog", .type = CONFIG_BOOL, .restarts = RESTART(SETUP),                     \
+         .default_text = "`true`",                                                               \
+         .description = "arm the hardware watchdog, which resets a machine that hangs"},         \
         {"kernel.offloads",                                                                      \
          .type = CONFIG_MAP,                                                                     \
          .restarts = RESTART(SETUP),                                                             \

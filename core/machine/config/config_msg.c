@@ -10,6 +10,7 @@ enum {
     TAG_SECRET,                /* one byte, the enum role_socket of the next descriptor */
     TAG_HAS_KERNEL,
     TAG_HAS_FIREWALL,
+    TAG_NO_WATCHDOG,
 };
 
 /* The first row from k on whose member is in the message; the table's end when there is none. */
@@ -45,6 +46,8 @@ void config_put(struct imsg_out *m, const struct config *c)
         imsg_put(m, TAG_HAS_KERNEL, STR(""));
     if (c->sections.firewall)
         imsg_put(m, TAG_HAS_FIREWALL, STR(""));
+    if (c->sections.no_watchdog)
+        imsg_put(m, TAG_NO_WATCHDOG, STR(""));
     start_join_put(m, &c->join);
     start_cluster_put(m, &c->cluster);
     config_network_put(m, &c->network);
@@ -80,6 +83,7 @@ int config_get(const struct imsg_in *m, struct config *c)
         !start_cluster_get(m, &c->cluster))
         return -E_SYNTAX;
     c->sections.kernel = imsg_get(m, TAG_HAS_KERNEL, &bytes);
+    c->sections.no_watchdog = imsg_get(m, TAG_NO_WATCHDOG, &bytes);
     c->sections.firewall = imsg_get(m, TAG_HAS_FIREWALL, &bytes);
     while (imsg_next(m, &at, &tag, &bytes)) {
         if (tag != TAG_KEPT)

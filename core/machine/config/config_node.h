@@ -19,6 +19,10 @@ bool config_san_ok(struct str text);
          .expected = "a mapping of up to 64 labels, like {disk: ssd}",                             \
          .description = "up to 64 labels of the Node"},                                            \
         {"node.labels.*", .type = CONFIG_ANY, .all_text = true, .check = config_check_label},      \
+        {"node.power_loss", .type = CONFIG_TEXT, ONE_OF("problem", "note"),                        \
+         .default_text = "`problem`",                                                              \
+         .description = "`problem` or `note`: how health reports an appliance that was switched "  \
+                        "off without a shutdown"},                                                 \
         {"node.taints",                                                                            \
          .type = CONFIG_LIST,                                                                      \
          .max = 32,                                                                                \

@@ -332,6 +332,7 @@ static int read_root(struct reading *r, struct json *root)
         return wrong(r, root, "a smaller configuration");
     make_public(config_keys, public);
     r->config->sections.kernel = json_get(public, "kernel") != NULL;
+    r->config->sections.no_watchdog = !json_path_bool(public, "kernel.watchdog", true);
     r->config->sections.firewall = json_get(public, "firewall") != NULL;
     rc = keep_json(r, public, r->config->settings, sizeof r->config->settings);
     r->culprit = root;

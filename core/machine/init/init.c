@@ -411,7 +411,7 @@ _Noreturn void init_main(void)
     boot_times_reached(&i->times, BOOT_MOUNTED);
     reserve_timers(i);
     prepare_boot(i);
-    watchdogs_init(&i->watchdogs, i->loop, &i->boot);
+    watchdogs_init(&i->watchdogs, i->loop, &i->boot, &i->sup.configuration.sections.no_watchdog);
     i->clock = (struct init_clock){.sup = &i->sup, .console = &i->console, .stepped = clock_stepped, .ctx = i};
     init_clock_start(&i->clock);
     init_network_start();

@@ -1,6 +1,7 @@
 /* Executes the steps of lib/port/boot.h for PID 1: a few in this process, the rest in a child. */
 #include <unistd.h>
 
+#include "drivers/boot/shutdown_record.h"
 #include "drivers/boot/unmount.h"
 #include "drivers/host/host_quota.h"
 #include "kernel-glue/boot/disks.h"
@@ -108,6 +109,7 @@ static void release_volumes(void)
 static void release_state(void)
 {
     host_quota_lift(INIT_STATE_DIR);
+    shutdown_record_clean(INIT_STATE_DIR);
     unmount_state(INIT_STATE_DIR);
 }
 
@@ -173,6 +175,10 @@ static void child_done(void *ctx, int rc, const char *message, struct imsg_in *m
         r.has_nocloud = file_exists(FILE_HERE, DEVICE_NOCLOUD);
     if (step->id == STEP_MODULES)
         early_hurry(false);
+    if (step->id == STEP_PANIC_LOG && r.problem.n) { /* makes the node look for findings now */
+        step->owner->sup.report.device_changes++;
+        supervisor_report_changed(&step->owner->sup);
+    }
     if (step->id == STEP_KERNEL)
         report_kernel(step->owner, rc, message);
     init_event_with(step->owner, step_done(step->id, r), r.rc == 0 ? m : NULL);

@@ -18,16 +18,40 @@ void watchdogs_feed(void *ctx)
         boot_guard_feed();
 }
 
+static void disarm(int *fd)
+{
+    machine_watchdog_disarm(*fd);
+    *fd = -1;
+}
+
+static void arm(struct watchdogs *w)
+{
+    w->was_off = *w->turned_off;
+    if (w->was_off)
+        disarm(&w->fd);
+    else if (w->fd < 0 && w->wanted_s)
+        w->fd = machine_watchdog_open(w->hardware_only ? WATCHDOG_HARDWARE : WATCHDOG_FIRST,
+                                      w->wanted_s);
+}
+
 static void feed_periodically(void *ctx)
 {
     struct watchdogs *w = ctx;
+    if (w->was_off != *w->turned_off)
+        arm(w);
     watchdogs_feed(w);
     loop_timer_set(w->loop, &w->timer, FEED_MS);
 }
 
-void watchdogs_init(struct watchdogs *w, struct loop *loop, const struct boot *boot)
+void watchdogs_init(struct watchdogs *w, struct loop *loop, const struct boot *boot,
+                    const bool *turned_off)
 {
-    *w = (struct watchdogs){.loop = loop, .boot = boot, .fd = -1, .trial_fd = -1, .guarded = true};
+    *w = (struct watchdogs){.loop = loop,
+                            .boot = boot,
+                            .turned_off = turned_off,
+                            .fd = -1,
+                            .trial_fd = -1,
+                            .guarded = true};
     loop_timer_init(&w->timer, feed_periodically, w);
     feed_periodically(w);
 }
@@ -39,12 +63,6 @@ static void stop_guard(struct watchdogs *w)
     w->guarded = false;
 }
 
-static void disarm(int *fd)
-{
-    machine_watchdog_disarm(*fd);
-    *fd = -1;
-}
-
 void watchdogs_execute(struct watchdogs *w, const struct boot_action *a)
 {
     const int timeout_s = (int)a->seconds;
@@ -53,9 +71,9 @@ void watchdogs_execute(struct watchdogs *w, const struct boot_action *a)
         stop_guard(w);
         break;
     case BOOT_ACTION_ARM_WATCHDOG:
-        if (w->fd < 0)
-            w->fd = machine_watchdog_open(a->hardware_only ? WATCHDOG_HARDWARE : WATCHDOG_FIRST,
-                                          timeout_s);
+        w->wanted_s = timeout_s;
+        w->hardware_only = a->hardware_only;
+        arm(w);
         break;
     case BOOT_ACTION_ARM_TRIAL_WATCHDOG:
         w->trial_fd = machine_watchdog_open(WATCHDOG_SOFTWARE, timeout_s);

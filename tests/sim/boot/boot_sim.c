@@ -100,6 +100,10 @@ void assert_failed(const char *file, int line, const char *expr)
 
 void power_cycle(enum fault loss)
 {
+    if (machine.ready_ms && !machine.shutdown_ms)
+        world.cut_boot = world.boots;
+    if (machine.state_released && !machine.fault)
+        world.clean_boots |= 1U << world.boots;
     for (int i = 0; i < DISK_COUNT; i++)
         disk_power_cut(&world.disks[i], loss);
     containers_power_off(0);

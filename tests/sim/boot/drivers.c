@@ -124,6 +124,11 @@ int crash_record_prepare(struct err *err)
     return rc;
 }
 
+bool crash_record_has_watchdog_reset(void)
+{
+    return machine.has_drivers && world.hung_boot == world.boots - 1;
+}
+
 void crash_record_find(int64_t since_s, struct buf *out)
 {
     if (world.crash)

@@ -1,4 +1,7 @@
 /* What holds in every scenario. loader.c checks the slots, and kernel.c the watchdogs' expiry. */
+#include <stdio.h>
+
+#include "drivers/boot/shutdown_record.h"
 #include "lib/port/disk_layout.h"
 #include "lib/port/machine_operation.h"
 #include "lib/port/shutdown.h"
@@ -125,8 +128,8 @@ void check_reboot(bool restart)
 {
     const struct watchdog *hardware = &machine.watchdogs[HARDWARE_WATCHDOG];
     const bool has_watchdog =
-        hardware->timeout_ms ||
-        (!scenario->no_hardware_watchdog && !machine.fault && !has_defect(DEFECT_SYSTEM_IMAGE));
+        hardware->timeout_ms || (!scenario->no_hardware_watchdog && !scenario->watchdog_off &&
+                                 !machine.fault && !has_defect(DEFECT_SYSTEM_IMAGE));
     REQUIRE(!restart || !has_watchdog || hardware->due_ms, "the watchdog is not armed in reboot()");
     REQUIRE(machine.fault || !runtime_workload(),
             "the machine goes down without stopping its pods");
@@ -134,6 +137,23 @@ void check_reboot(bool restart)
             "a pod is killed within its grace period");
     REQUIRE(machine.fault || machine.state_released, "the state partition is left mounted");
     REQUIRE(!world.confirmed, "the machine restarts after it has confirmed a release");
+}
+
+/* The report may name a later boot, which lost power before it was Ready. A reset erases it. */
+static void check_shutdown_report(void)
+{
+    const struct str text = state_file("unclean-shutdown");
+    const bool may_be_lost = world.fault == FAULT_FAILURE || world.fault == FAULT_HANG ||
+                             (scenario->action && cstr_eq(scenario->action, "Reset"));
+    char copy[128], cause = 0;
+    int boot = 0;
+    str_shorten(copy, sizeof copy, text);
+    REQUIRE(!text.n || sscanf(copy, "%c boot-%d", &cause, &boot) == 2, "the report is damaged");
+    REQUIRE(!(world.clean_boots >> boot & 1), "a clean shutdown is reported as unclean");
+    REQUIRE(may_be_lost || boot >= world.cut_boot, "an unclean shutdown is not reported");
+    if (boot && boot == world.boots - 1)
+        REQUIRE((cause == SHUTDOWN_WATCHDOG) == (boot == world.hung_boot),
+                "an unclean shutdown has the wrong cause");
 }
 
 /* A step that has failed once may be left to the next boot. */
@@ -145,8 +165,10 @@ void check_running_node(void)
     REQUIRE(runtime_pod_count() == 1 ||
                 (world.stage == VERIFYING && loader_has_passed("keelson.arguments=trial")),
             "the probe pod is left after the trial");
-    REQUIRE(scenario->no_hardware_watchdog || machine.watchdogs[HARDWARE_WATCHDOG].due_ms,
-            "the node runs without its watchdog");
+    REQUIRE(scenario->no_hardware_watchdog ||
+                !machine.watchdogs[HARDWARE_WATCHDOG].due_ms == scenario->watchdog_off,
+            "the node runs without its watchdog, or with one that is turned off");
+    check_shutdown_report();
     REQUIRE(disk_partition(disk_booted(), PARTITION_STATE, &state) &&
                 state.attributes == STATE_ATTRIBUTE_IN_USE,
             "the disk of a running node is not marked as in use, or is marked for a reset");

@@ -37,6 +37,8 @@ void kernel_sleep_until(int64_t time_ms)
     REQUIRE(machine.frozen || machine.dead_disk, "a watchdog resets a machine that works");
     if (expired != GUARD)
         world.crash = "the node hung";
+    if (expired == HARDWARE_WATCHDOG)
+        world.hung_boot = world.boots;
     power_cycle(FAULT_POWER_CUT);
 }
 

@@ -292,6 +292,8 @@ const struct scenario scenarios[] = {
                   "no cluster runs before the backup is restored"},
      .prepare = add_backup_partition_and_blank_disk, .finished = is_ready,
      .check = check_restored_and_erased},
+    {"watchdog-off", .is_variant = true, .config = "kernel: {watchdog: false}\n",
+     .watchdog_off = true, BOOTS},
     {"slow-step", .is_variant = true, .slow_step = "disk", BOOTS},
     {"larger-disk", .is_variant = true, .prepare = enlarge_disk, BOOTS},
     {"reboot", .is_variant = true, POWER("Reboot")},

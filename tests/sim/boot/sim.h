@@ -85,6 +85,7 @@ struct scenario {
     bool flashed;       /* starts from the disk image, not from a node that has run */
     const char *config; /* added to keelson.yaml */
     bool no_hardware_watchdog, read_only_firmware, loader_misses_slot_b;
+    bool watchdog_off;        /* in `config` */
     bool read_only_variables; /* of the firmware */
     enum defect defect;       /* of NEW_VERSION */
     bool from_trial;          /* the faults begin with the boot of NEW_VERSION */
@@ -120,6 +121,10 @@ extern struct world {
     bool prefers_second_disk;
     char one_shot_entry[64], default_entry[64]; /* systemd-boot's EFI variables */
     const char *crash; /* what pstore or a watchdog has recorded; or NULL */
+    /* Boots by their number; 0: none. The last that was Ready and had no shutdown, the last that
+     * the hardware watchdog ended, and a bit for each that was shut down without a fault. */
+    int cut_boot, hung_boot;
+    unsigned clean_boots;
     bool new_release_probed, confirmed, uploaded, may_erase;
     struct api_change *last_change; /* the API's objects */
     int revision;

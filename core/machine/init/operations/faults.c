@@ -36,7 +36,8 @@ int operation_faults(struct operation_call *call, struct err *err)
         return rc;
     switch (scan) {
     case FINDINGS_SCAN_ERRORS:
-        faults_observe_io_errors(&f);
+        faults_observe_kernel_log(&f);
+        faults_observe_shutdown(&f, str_is(json_path_str(settings, "node.power_loss"), "note"));
         faults_observe_panic(&f);
         faults_observe_ext4_errors(&f, call->data_dir, NULL, call->appliance);
         for (const struct json *d = json_first(mounted_data_disks(call, settings)); d; d = d->next)

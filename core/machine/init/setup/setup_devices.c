@@ -6,6 +6,7 @@
 #include "drivers/boot/modules.h"
 #include "drivers/boot/sysfs.h"
 #include "drivers/boot/system_image.h"
+#include "drivers/boot/unbound_devices.h"
 #include "kernel-glue/boot/early.h"
 #include "kernel-glue/boot/machine.h"
 #include "lib/base/log.h"
@@ -13,7 +14,7 @@
 #include "lib/port/file.h"
 #include "machine/init/setup/setup_int.h"
 
-enum { ARENA_BYTES = 8 << 20, LIST_BYTES = 256 };
+enum { ARENA_BYTES = 8 << 20, LIST_BYTES = 4096 };
 
 int setup_nics(struct setup *s, struct err *err)
 {
@@ -89,14 +90,26 @@ static void load_ipmi_watchdog(void)
         log_warn("no IPMI watchdog: %s", why.text);
 }
 
+/* No device requests this driver. It needs a disk with the ATA Information page. */
+static void load_drivetemp(void)
+{
+    static const char *const names[] = {"drivetemp", NULL};
+    CLEANUP_ARENA struct arena a;
+    struct err why = {0};
+    arena_init(&a, ARENA_BYTES);
+    if (*sysfs_list(&a, "/sys/bus/scsi/devices/*/vpd_pg89") && !modules_is_loaded(names[0]) &&
+        modules_load(names, &why) < 0)
+        log_warn("no temperatures of SATA disks: %s", why.text);
+}
+
 int setup_modules(struct setup *s, struct err *err)
 {
     CLEANUP_BUF struct buf without;
     buf_init(&without, LIST_BYTES);
     int rc = modules_load_for_all_devices(err);
     load_ipmi_watchdog();
-    modules_list_without_driver(PCI_CLASS_STORAGE, &without);
-    modules_list_without_driver(PCI_CLASS_ETHERNET, &without);
+    load_drivetemp();
+    unbound_devices_explain("", true, &without);
     step_result_put(s->result, &(struct boot_result){.problem = buf_str(&without)});
     return rc;
 }

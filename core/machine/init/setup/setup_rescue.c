@@ -4,10 +4,12 @@
 #include <unistd.h>
 
 #include "drivers/boot/crash_record.h"
+#include "drivers/boot/shutdown_record.h"
 #include "drivers/boot/sysfs.h"
 #include "kube/logs/log_files.h"
 #include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
+#include "lib/codec/fault_text.h"
 #include "lib/codec/time.h"
 #include "lib/port/file.h"
 #include "machine/config/config.h"
@@ -64,12 +66,14 @@ static void add_record(struct dump *d, struct str text, int64_t time_s)
     d->parts[part] = text;
 }
 
-static int store_dump(struct arena *a, const struct dump *d, const char *directory, struct err *err)
+static int store_dump(struct arena *a, const struct dump *d, const char *state_dir, struct err *err)
 {
     CLEANUP_BUF struct buf text;
     struct log_files files;
-    char time[TIME_TEXT];
+    struct str line, reason;
+    char time[TIME_TEXT], directory[START_PATH];
     int fd;
+    STR_MUST_FORMAT(directory, sizeof directory, "%s/%s", state_dir, role_get(ROLE_LOG)->dir);
     buf_init(&text, LOG_FILE_MAX_BYTES);
     for (int part = PARTS_MAX - 1; part >= 0; part--)
         buf_append_str(&text, d->parts[part]);
@@ -85,12 +89,14 @@ static int store_dump(struct arena *a, const struct dump *d, const char *directo
                  time);
     if (rc == -E_NOT_FOUND) /* of the system that this machine ran before */
         return 0;
+    if (fault_text_panic(buf_str(&text), &line, &reason)) /* a boot goes on after an oops */
+        shutdown_record_cause(state_dir, SHUTDOWN_PANIC);
     return rc;
 }
 
 /* The records are EFI variables, for which there is little room, so they are removed once they
  * are stored. Their names sort by time, and several boots may have left some. */
-static int collect(const char *directory, struct err *err)
+static int collect(const char *state_dir, struct err *err)
 {
     CLEANUP_ARENA struct arena a;
     struct dump dump = {0};
@@ -102,7 +108,7 @@ static int collect(const char *directory, struct err *err)
         add_record(&dump, sysfs_bytes(&a, CRASH_RECORD_DIR, sysfs_name(*path)), time_s);
         if (path[1] && llabs(file_time(FILE_HERE, path[1]) - time_s) <= DUMP_MAX_S)
             continue;
-        rc = dump.number ? store_dump(&a, &dump, directory, err) : 0;
+        rc = dump.number ? store_dump(&a, &dump, state_dir, err) : 0;
         dump = (struct dump){0};
     }
     for (const char *const *path = records; rc == 0 && *path; path++)
@@ -119,10 +125,12 @@ int setup_panic_record(struct setup *s, struct err *err)
 
 int setup_panic_log(struct setup *s, struct err *err)
 {
-    char journal[START_PATH];
-    STR_MUST_FORMAT(journal, sizeof journal, "%s/%s", s->in.directory, role_get(ROLE_LOG)->dir);
-    if (!file_exists(FILE_HERE, CRASH_RECORD_DIR))
-        return 0;
-    int rc = crash_record_mount(err);
-    return rc < 0 ? rc : collect(journal, err);
+    int rc = 0;
+    if (file_exists(FILE_HERE, CRASH_RECORD_DIR) && (rc = crash_record_mount(err)) == 0)
+        rc = collect(s->in.directory, err);
+    const bool by_watchdog = crash_record_has_watchdog_reset();
+    if (s->in.checked &&
+        shutdown_record_cause(s->in.directory, by_watchdog ? SHUTDOWN_WATCHDOG : SHUTDOWN_UNKNOWN))
+        step_result_put(s->result, &(struct boot_result){.problem = STR("unclean shutdown")});
+    return rc;
 }

@@ -223,6 +223,19 @@ static void a_disk_that_has_disappeared_counts_only_if_it_was_fixed(void **state
     assert_string_equal(json_path_cstr(json_first(list), "source"), "sda");
 }
 
+static void a_new_disk_is_read_at_once_unless_it_is_remote(void **state)
+{
+    (void)state;
+    struct json *disks = json_array_at(&arena, fake.status, "disks");
+    run_minutes(1);
+    json_append(&arena, disks, tree("{'name':'sda','transport':'iscsi'}"));
+    run_minutes(2);
+    assert_int_equal(scans[FINDINGS_SCAN_SMART], 1);
+    json_append(&arena, disks, tree("{'name':'sdb','transport':'usb'}"));
+    run_minutes(2);
+    assert_int_equal(scans[FINDINGS_SCAN_SMART], 2);
+}
+
 static void health_bounds_what_a_node_reports(void **state)
 {
     struct json *list = json_array_at(&arena, fake.status, "findings");
@@ -247,6 +260,24 @@ static void an_acknowledged_warning_is_a_note_until_the_disk_is_gone(void **stat
     assert_int_equal(json_count(report().notes), 1);
     json_set(&arena, fake.status, "disks", tree("[{'name':'sda','serial':'S2'}]"));
     assert_int_equal(json_count(report().notes), 0);
+}
+
+static void a_note_needs_no_acknowledgement_and_can_replace_a_problem(void **state)
+{
+    static const char *const steps[] = {
+        "{'reason':'UncleanShutdown','count':1}",
+        "{'reason':'UncleanShutdown','count':0,'acknowledged':true}",
+        "{'reason':'PowerLoss','count':1,'epoch':'a','acknowledged':true}",
+        "{'reason':'PowerLoss','count':1,'epoch':'b','acknowledged':true}",
+        "{'reason':'PowerLoss','count':0,'epoch':'b','acknowledged':true}"};
+    struct json *list = json_array_at(&arena, fake.status, "findings");
+    (void)state;
+    for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
+        assert_int_equal(health_findings_observe(&arena, list, tree("%s", steps[i]), 0) != NULL,
+                         i == 0);
+        assert_int_equal(json_count(report().problems), i == 0);
+        assert_int_equal(json_count(report().notes), i == 2 || i == 3);
+    }
 }
 
 static void a_full_list_drops_only_what_is_acknowledged(void **state)
@@ -274,8 +305,10 @@ int main(void)
         TEST(a_scan_that_hangs_hides_no_other_and_a_busy_one_is_repeated),
         TEST(a_data_disk_that_was_left_out_is_read_again_until_it_responds),
         TEST(a_disk_that_has_disappeared_counts_only_if_it_was_fixed),
+        TEST(a_new_disk_is_read_at_once_unless_it_is_remote),
         TEST(health_bounds_what_a_node_reports),
         TEST(an_acknowledged_warning_is_a_note_until_the_disk_is_gone),
+        TEST(a_note_needs_no_acknowledgement_and_can_replace_a_problem),
         TEST(a_full_list_drops_only_what_is_acknowledged),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -120,7 +120,7 @@ static void independent_steps_overlap_and_the_rest_waits_for_ready(void **state)
     SEND(BOOT_EVENT_NODE_READY);
     wait_ms(3599000);
     for (const enum boot_step *step = late; *step; step++)
-        assert_int_equal(m.runs[*step], 1);
+        assert_int_equal(m.runs[*step], *step == STEP_PANIC_LOG ? 2 : 1); /* again with drivers */
     assert_int_equal(needs(), NEED_ALL);
     assert_int_equal(m.runs[STEP_SEED], 1);
     assert_int_equal(m.count[BOOT_ACTION_SHOW_RESCUE] + m.count[BOOT_ACTION_STOP_PODS], 0);

@@ -319,6 +319,8 @@ static void what_is_wrong_is_named_with_its_place(void **state)
         {"pods: {external_runtimes: {runsc: {path: runsc}}}\n", "line 1", "an absolute path"},
         {"pods: {external_runtimes: {Run_sc: {path: /a}}}\n", "line 1", "names of handlers"},
         {"node_failure: {unresponsive_grace_period_seconds: 10}\n", "line 1", "11"},
+        {"node: {power_loss: ignore}\n", "line 1", "note"},
+        {"kernel: {watchdog: 30}\n", "line 1", "true"},
         {"node_failure: {grace_period_seconds: 10}\n", "line 1", "20"},
         {"api.owner_change_requires_delete: true\n", "line 1", "nest it"},
         {"pods: {reserved.cpus: 1}\n", "line 1", "nest it"},
