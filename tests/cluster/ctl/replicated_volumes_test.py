@@ -79,6 +79,19 @@ def nodes_of_pods(c: Control) -> list[str]:
     return [pod["spec"].get("nodeName", "") for pod in c.api.list("pod")]
 
 
+def an_unusable_class_is_created_with_a_warning(c: Control) -> None:
+    good = {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "wrong"}, "provisioner": KEELSON + "local",
+            "volumeBindingMode": "WaitForFirstConsumer", "parameters": {"replicas": "2", "encrypted": "true", "disk": "bulk"}}
+    for change, words in (({}, ""), ({"provisioner": "example.test/other", "parameters": {"replicas": "3"}}, ""),
+                          ({"parameters": {"replicas": "3"}}, "replicas must be"), ({"parameters": {"encrypted": "yes"}}, "encrypted must be"),
+                          ({"parameters": {"numberOfReplicas": "2"}}, "numberOfReplicas is unknown"), ({"mountOptions": ["noatime"]}, "mountOptions"),
+                          ({"volumeBindingMode": "Immediate"}, "WaitForFirstConsumer")):
+        status, headers, _ = c.api.request("POST", "/apis/storage.k8s.io/v1/storageclasses?dryRun=All", json.dumps({**good, **change}),
+                                           Content_Type="application/json")
+        warning = headers.get("Warning", "")
+        expect(status == 201 and words in warning and bool(words) == bool(warning), (change, status, warning))
+
+
 def a_claim_waits_for_a_second_node(c: Control) -> None:
     add_node(c, "a")
     c.api.create({"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "provisioner": KEELSON + "local",
@@ -125,7 +138,7 @@ def a_node_reaches_only_its_own_records(c: Control) -> None:
 def the_record_and_its_key_outlast_a_deletion(c: Control) -> None:
     name = name_of(c)
     key = c.api.call("GET", SECRETS + name)["data"]
-    c.api.call("DELETE", SECRETS + name)
+    expect("stays until that volume is deleted" in c.api.request("DELETE", SECRETS + name)[1].get("Warning", ""), "no warning")
     try:
         c.api.delete("replicatedvolume", name)
         expect(False, "it was deleted")
@@ -224,6 +237,7 @@ def a_kept_volume_comes_back_and_is_then_erased(c: Control) -> None:
 control = Control()
 control.start()
 run(control, [(fn.__name__, fn) for fn in (
+    an_unusable_class_is_created_with_a_warning,
     a_claim_waits_for_a_second_node, a_node_reaches_only_its_own_records, the_record_and_its_key_outlast_a_deletion,
     the_pod_follows_a_failover, a_deleted_node_is_replaced, the_claim_grows_when_the_primary_has,
     a_renamed_node_keeps_its_copy_and_the_epoch, a_kept_volume_comes_back_and_is_then_erased)])

@@ -1,6 +1,7 @@
 /* ConfigMaps and Secrets: keys, sizes, types, immutability. */
 #include "controlplane/api/kinds/kinds.h"
 #include "kube/registry/login.h"
+#include "kube/volume/replicated.h"
 #include "lib/codec/credential_text.h"
 #include "lib/codec/json_index.h"
 #include "lib/codec/names.h"
@@ -150,6 +151,14 @@ const struct kind kind_config_map = {
     .validate_update = update_map,
 };
 
+static int before_deleting_secret(struct write *w)
+{
+    if (str_is(json_path_str(w->object, "type"), STORAGE_REPLICATED) &&
+        json_count(json_path(w->object, "metadata.finalizers")))
+        request_warn(w->r, "this is the key of a replicated volume, so it stays until that volume is deleted");
+    return 0;
+}
+
 const struct kind kind_secret = {
     .group = "",
     .resource = "secrets",
@@ -157,4 +166,5 @@ const struct kind kind_secret = {
     .set_defaults = set_secret,
     .validate = validate_secret,
     .validate_update = update_secret,
+    .before_delete = before_deleting_secret,
 };

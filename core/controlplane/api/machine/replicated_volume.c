@@ -8,7 +8,7 @@
 #include "lib/codec/names.h"
 #include "lib/port/replica.h"
 
-#define HAS_VOLUME "its PersistentVolume exists: delete that, or its claim"
+#define HAS_VOLUME "its PersistentVolume exists: delete the claim, and then that if it is retained"
 
 enum { MIB = 1 << 20 };
 

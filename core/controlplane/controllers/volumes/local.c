@@ -21,6 +21,7 @@
 #include "kube/volume/volume_encryption.h"
 #include "lib/base/limits.h"
 #include "lib/release/format_gate.h"
+#include "kube/volume/storage_class.h"
 
 enum { OBJECT_BYTES = LIMIT_REQUEST_ARENA };
 enum { FORMAT_CHECK_MS = 60 * 1000 };
@@ -126,9 +127,6 @@ bool local_is_encrypted(const struct local_task *d, const struct json *claim, co
 /* What only the node can tell, it reports on the claim itself. */
 static const char *encryption_refusal(struct local_task *d, const struct json *claim, const struct json *class)
 {
-    const struct json *value = json_get(json_get(class, "parameters"), STORAGE_ENCRYPTED_PARAMETER);
-    if (value && !str_is(json_str(value), "true") && !str_is(json_str(value), "false"))
-        return "the class's parameter " STORAGE_ENCRYPTED_PARAMETER " must be \"true\" or \"false\"";
     if (!local_is_encrypted(d, claim, class))
         return NULL;
     if (!format_allows(ctl_format(d->u->unit.ctl), GATE_ENCRYPTED_VOLUMES)) {
@@ -141,11 +139,8 @@ static const char *encryption_refusal(struct local_task *d, const struct json *c
 
 static const char *replication_refusal(struct local_task *d, const struct json *class)
 {
-    const struct json *value = json_get(json_get(class, "parameters"), STORAGE_REPLICAS_PARAMETER);
-    if (!value || str_is(json_str(value), "1"))
-        return NULL;
     if (!storage_class_replicates(class))
-        return "the class's parameter " STORAGE_REPLICAS_PARAMETER " must be \"1\" or \"2\"";
+        return NULL;
     if (!format_allows(ctl_format(d->u->unit.ctl), GATE_REPLICATED_VOLUMES)) {
         plan_requeue(d->p, FORMAT_CHECK_MS);
         return "volumes cannot be replicated until the cluster's upgrade is complete";
@@ -180,19 +175,12 @@ static const char *refusal(struct local_task *d, const struct json *claim, const
     }
     if (json_path_str(claim, "spec.volumeAttributesClassName").n)
         return "claim.spec.volumeAttributesClassName is not supported by " STORAGE_LOCAL;
-    for (const struct json *m = json_first(json_get(class, "parameters")); m; m = m->next)
-        if (!str_is(m->key, STORAGE_ENCRYPTED_PARAMETER) && !str_is(m->key, STORAGE_REPLICAS_PARAMETER) &&
-            (!str_is(m->key, STORAGE_DISK_PARAMETER) || !json_str(m).n)) {
-            const char *why = arena_printf(d->a, "the class's parameter " STR_FMT " is unknown or empty; " STORAGE_LOCAL " takes only "
-                                           STORAGE_DISK_PARAMETER ", the name of a data disk, " STORAGE_REPLICAS_PARAMETER " and "
-                                           STORAGE_ENCRYPTED_PARAMETER, STR_ARG(m->key));
-            return why ? why : "out of memory";
-        }
-    if (json_count(json_get(class, "mountOptions")))
-        return "the class's mountOptions are not supported by " STORAGE_LOCAL;
+    const char *why = storage_class_fault(d->a, class);
+    if (why)
+        return why;
     if (!storage_annotation(d->object, STORAGE_LOCAL_PATH).n)
         return arena_printf(d->a, "node %s has no storage for volumes", d->node);
-    const char *why = replication_refusal(d, class);
+    why = replication_refusal(d, class);
     return why ? why : encryption_refusal(d, claim, class);
 }
 

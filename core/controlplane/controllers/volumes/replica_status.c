@@ -145,6 +145,7 @@ static void say_progress(struct writer *w)
     if (left <= 0)
         left = json_path_i64(w->second->entry, "outOfSyncBytes", 0);
     left = left < 0 ? 0 : left > total ? total : left;
+    w->status.is_passing = !left;
     say(w, "The copy on node %s is being repaired: %d%% is current, %lld MiB are left.",
         w->second->name, (int)((double)(total - left) * 100 / (double)total),
         (long long)((left + MIB - 1) / MIB));

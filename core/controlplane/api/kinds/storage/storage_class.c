@@ -6,6 +6,8 @@
 #include "controlplane/api/server.h"
 #include "lib/codec/names.h"
 #include "kube/volume/deleted_volumes.h"
+#include "kube/volume/storage.h"
+#include "kube/volume/storage_class.h"
 #include "controlplane/store/format.h"
 
 enum { PARAMETERS_MOST = 512, PARAMETERS_BYTES = 256 * 1024 };
@@ -145,6 +147,18 @@ static void check_keep_deleted(struct write *w)
         field_forbidden(&w->errors, f, "requires that all control plane nodes are confirmed on this release");
 }
 
+/* Released versions have accepted such classes. */
+static void warn_if_unusable(struct write *w, bool is_immediate)
+{
+    if (!str_is(json_path_str(w->object, "provisioner"), STORAGE_LOCAL))
+        return;
+    const char *why = storage_class_fault(w->a, w->object);
+    if (is_immediate)
+        request_warn(w->r, "volumeBindingMode must be WaitForFirstConsumer: the scheduler selects a volume's node");
+    if (why)
+        request_warn(w->r, "no volume of this class can be provisioned: %s", why);
+}
+
 static void validate(struct write *w)
 {
     static const char *const policies[] = {"Delete", "Retain", NULL};
@@ -160,6 +174,7 @@ static void validate(struct write *w)
         field_unsupported(e, FIELD(NULL, "volumeBindingMode"), mode, modes);
     check_topologies(w);
     check_keep_deleted(w);
+    warn_if_unusable(w, str_is(mode, modes[0]));
 }
 
 static bool changed(const struct write *w, const char *name)
