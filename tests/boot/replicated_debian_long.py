@@ -108,7 +108,7 @@ def an_isolated_host_loses_the_volume(s: Site) -> None:
 
 def the_host_shuts_down_as_the_primary_and_returns(s: Site) -> None:
     s.move_to(HOST)
-    s.debian.line.sendall(b"systemctl start --no-block --job-mode=replace-irreversibly poweroff.target\n")
+    s.debian.line.sendall(b"systemctl start --no-block --job-mode=replace-irreversibly poweroff.target; exit\n")
     s.host(HOST).process.wait(SECONDS)
     s.writes.wait_written(APPLIANCE, seconds=SECONDS)
     s.start(HOST)
@@ -117,7 +117,7 @@ def the_host_shuts_down_as_the_primary_and_returns(s: Site) -> None:
 
 def uninstalling_removes_the_devices_and_keeps_the_copy(s: Site) -> None:
     s.move_to(HOST)
-    s.debian.sh("keelson uninstall")
+    s.debian.sh("keelson uninstall --yes")
     same(s.debian.sh("ls /sys/block | grep -e drbd -e 'loop1[23]...' || true"), "")
     s.debian.sh(f"test -s /var/lib/keelson/volumes/{s.volume.name}/data")
     s.writes.wait_written(APPLIANCE, seconds=SECONDS)
