@@ -147,6 +147,15 @@ def the_record_and_its_key_outlast_a_deletion(c: Control) -> None:
     expect(c.api.call("GET", SECRETS + name)["data"] == key, "the key has changed")
 
 
+def an_owners_edit_cannot_take_away_the_primary(c: Control) -> None:
+    for spec in {"deletion": "Erase"}, {"primary": "b", "copies": [{"node": "small"}, {"node": "b"}]}:
+        try:
+            c.api.patch("replicatedvolume", name_of(c), {"spec": spec})
+            expect(False, f"{spec} was accepted")
+        except ApiError as error:
+            expect(error.status == 422 and "Forbidden" in str(error), error)
+
+
 def the_pod_follows_a_failover(c: Control) -> None:
     heartbeats(c)
     name = name_of(c)
@@ -237,7 +246,7 @@ def a_kept_volume_comes_back_and_is_then_erased(c: Control) -> None:
 control = Control()
 control.start()
 run(control, [(fn.__name__, fn) for fn in (
-    an_unusable_class_is_created_with_a_warning,
-    a_claim_waits_for_a_second_node, a_node_reaches_only_its_own_records, the_record_and_its_key_outlast_a_deletion,
+    an_unusable_class_is_created_with_a_warning, a_claim_waits_for_a_second_node, a_node_reaches_only_its_own_records,
+    the_record_and_its_key_outlast_a_deletion, an_owners_edit_cannot_take_away_the_primary,
     the_pod_follows_a_failover, a_deleted_node_is_replaced, the_claim_grows_when_the_primary_has,
     a_renamed_node_keeps_its_copy_and_the_epoch, a_kept_volume_comes_back_and_is_then_erased)])

@@ -160,6 +160,10 @@ static void validate_update(struct write *w)
     if (node && json_count(json_path(w->old, "status.nodes")) &&
         !json_count(json_path(w->object, "status.nodes")))
         field_required(&w->errors, FIELD(FIELD(NULL, "status"), "nodes"), "once it has been set");
+    if (primary.n && !is_controller(w) && replicated_copy(w->old, primary) &&
+        !replicated_copy(w->object, primary))
+        field_forbidden(&w->errors, FIELD(FIELD(NULL, "spec"), "copies"),
+                        "the primary's copy cannot be removed: drain its node first");
     /* The nodes would follow it before the controller has withdrawn it. */
     if (!is_controller(w) && json_path_str(w->object, "spec.deletion").n &&
         !json_path_str(w->old, "spec.deletion").n && has_persistent_volume(w))

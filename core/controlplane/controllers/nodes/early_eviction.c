@@ -100,7 +100,8 @@ static const char *why_it_stays(const struct json *pod, const struct json *repla
     if (json_path_str(replacement, "nodeName").n)
         return "its template names the node";
     if (has_persistent_volume(pod))
-        return "it has a PersistentVolumeClaim, a share or a host path";
+        return "it has a PersistentVolumeClaim, a share or a host path; only a replicated volume "
+               "can move it sooner";
     if (json_count(json_path(pod, "spec.resourceClaims")) ||
         json_path(pod, "status.extendedResourceClaimStatus"))
         return "it has a ResourceClaim";
