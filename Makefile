@@ -244,11 +244,15 @@ $(BUILD)/faulty/keelson: $(BUILD)/obj/tests/fault/faulty_controllers.o $(BUILD)/
 
 # ---- kernel and images ----
 KDIR := $(DEPS)/kernel-$(KERNEL)
-KSTAMP := $(KDIR)/.kernel-$(call sum,image/inputs/kernel $(if $(filter tuned,$(KERNEL)),kernel-glue/config/tuned.fragment))
+ifneq ($(words $(KERNEL)) $(filter-out debian backports tuned,$(KERNEL)),1 )
+$(error KERNEL takes debian, backports or tuned, not '$(KERNEL)')
+endif
+BACKPORTS := $(filter backports,$(KERNEL))
+KSTAMP := $(KDIR)/.kernel-$(call sum,image/inputs/$(or $(BACKPORTS),kernel) $(if $(filter tuned,$(KERNEL)),kernel-glue/config/tuned.fragment))
 kernel: $(KSTAMP)
 $(KSTAMP):
 	@$(if $(filter tuned,$(KERNEL)),image/prerequisites tuned)
-	@mkdir -p $(DEPS) && flock $(DEPS)/.kernel-lock image/inputs/kernel $(KERNEL) $(KDIR) && touch $@
+	@mkdir -p $(DEPS) && flock $(DEPS)/.kernel-lock image/inputs/$(or $(BACKPORTS),kernel $(KERNEL)) $(KDIR) && touch $@
 ZONES := $(DEPS)/zoneinfo-$(call sum,image/inputs/zones)
 $(ZONES):
 	@mkdir -p $(DEPS) && flock $(DEPS)/.zones-lock sh -c 'test -d $@ || { image/inputs/zones $@-new && mv $@-new $@; }'
@@ -259,7 +263,8 @@ $(TOOLS): | $(LIBRARIES)
 FIRMWARE_amd64 := firmware-realtek firmware-misc-nonfree firmware-iwlwifi firmware-mediatek firmware-bnx2 firmware-bnx2x firmware-qlogic \
     firmware-intel-misc firmware-intel-graphics firmware-amd-graphics intel-microcode amd64-microcode
 FIRMWARE_arm64 := firmware-realtek firmware-misc-nonfree
-FIRMWARE_PACKAGES ?= $(FIRMWARE_$(ARCH))
+# A newer kernel asks for newer files.
+FIRMWARE_PACKAGES ?= $(patsubst firmware-%,firmware-%$(BACKPORTS:%=/%),$(FIRMWARE_$(ARCH)))
 FWDIR := $(DEPS)/firmware-$(shell { cat image/inputs/firmware; echo $(FIRMWARE_PACKAGES); } | sha256sum | cut -c1-12)
 kernel: $(FWDIR)
 $(FWDIR):
@@ -276,7 +281,7 @@ MODULE_INPUTS := $(KSTAMP) $(FWDIR) $(TOOLS) $(BUILD)/kernel-choice $(BUILD)/ima
     kernel-glue/config/modules.txt $(shell find $(wildcard $(FIRMWARE) $(filter %.ko %.ko.xz,$(MODULES))) /dev/null -type f)
 image:
 	+@$(call build,all,$(BUILD)/keelson.img)
-$(BUILD)/system.img: $(MODULE_INPUTS) image/rootfs/mksystem image/rootfs/mkverity
+$(BUILD)/system.img: $(MODULE_INPUTS) image/rootfs/mksystem image/rootfs/mkverity kernel-glue/config/dispensable.txt
 	@image/rootfs/mksystem $(KDIR) $(FWDIR) $(TOOLS) $(BUILD)/system
 $(BUILD)/boot.cpio.zst: $(BUILD)/system.img image/rootfs/mkboot image/rootfs/mkcpio
 	@image/rootfs/mkboot $(KDIR) $(FWDIR) $(TOOLS) $(BUILD)/system.verity $(BUILD)/boot

@@ -59,6 +59,13 @@ static const char *separator(const struct buf *out)
     return buf_len(out) ? "; " : "";
 }
 
+/* RTL8125, whose newer revisions share its ID, RTL8127 and YT6801. */
+static bool needs_newer_kernel(struct arena *a, const char *root, const char *id)
+{
+    return strstr("PCI 10ec:8125, PCI 10ec:8127, PCI 1f0a:6801", id) &&
+           str_starts(str_of(sysfs_text(a, root, "proc/sys/kernel/osrelease")), STR("6.12."));
+}
+
 static void explain_device(struct arena *a, const char *root, const char *dir, struct buf *missing,
                            struct buf *out)
 {
@@ -68,14 +75,18 @@ static void explain_device(struct arena *a, const char *root, const char *dir, s
     if (!vendor[0] || !device[0])
         return;
     str_shorten_format(id, sizeof id, "PCI %s:%s", vendor + 2, device + 2);
+    const char *newer =
+        needs_newer_kernel(a, root, id) ? "build the image with KERNEL=backports" : NULL;
     kernel_log_read(join(a, root, "dev/kmsg"), find_reason, &d);
     if (d.reason[0] || find_driver(a, root, dir, &d))
-        buf_printf(out, "%sthe driver %s has refused %s at %s (%s): read the kernel's log",
-                   separator(out), d.driver, id, d.address,
-                   d.reason[0] ? d.reason : "it may not know this revision");
+        buf_printf(out, "%sthe driver %s has refused %s at %s (%s): %s", separator(out), d.driver,
+                   id, d.address, d.reason[0] ? d.reason : "it may not know this revision",
+                   newer ? newer : "read the kernel's log");
     else if (d.driver[0])
         buf_printf(out, "%sthe driver %s for %s is not loaded: check kernel.blocked_modules",
                    separator(out), d.driver, id);
+    else if (newer)
+        buf_printf(out, "%sLinux 6.12 has no driver for %s: %s", separator(out), id, newer);
     else
         buf_printf(missing, "%s%s", buf_len(missing) ? ", " : "", id);
 }

@@ -1,6 +1,6 @@
 # Included by the Makefile: the targets of docs/operate/releases.md. image/release/release runs release-architecture in a
 # copy of the tree, once for each of ARCHS.
-ARCHS ?= $(if $(filter file,$(origin ARCH)),amd64 arm64,$(ARCH))
+ARCHS ?= $(if $(and $(filter file,$(origin ARCH)),$(filter debian,$(KERNEL))),amd64 arm64,$(ARCH))
 RELEASE_DIR := $(BUILD)/release
 .PHONY: archive container release release-unsigned refresh-release rebuild release-architecture update-lock
 RELEASE_MODE := build

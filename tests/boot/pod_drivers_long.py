@@ -76,7 +76,8 @@ def a_family_does_not_bring_its_protocols(m: Machine) -> None:
 
 
 def they_work_once_named(m: Machine) -> None:
-    m.enable(*sorted(explicit_modules()))
+    for name in sorted(explicit_modules()):  # emulated, all together would take most of the step's minute
+        m.enable(name)
     same(explicit_modules() - m.loaded(), set())
     same([m.socket_error(kind) for kind in (CAN_RAW, BLUETOOTH_HCI)], [0, 0])
     m.inside("/host/state/tools/mischief slcan && cd /host/dev && : <uinput && : <ppp && test -c input/event0")

@@ -241,6 +241,15 @@ release-architecture:
 """
 
 
+def backports_are_used_only_on_request_and_are_locked(w: World) -> None:
+    w.publish("9-1~bpo13+1", "trixie-backports")
+    assert "bpo" not in w.run("apt version demo", RECORD="both.lock")
+    assert not list((w.dir / "build/deps/apt").rglob("*backports*"))
+    assert w.run("apt version demo/backports", RECORD="both.lock") == "9-1~bpo13+1\n"
+    w.publish("9-2~bpo13+1", "trixie-backports")
+    assert w.run("apt version demo/backports", LOCK="both.lock", SOURCES="kept") == "9-1~bpo13+1\n"
+
+
 def one_target_builds_a_release_again_with_current_packages(w: World) -> None:
     """The archive of this release holds only the versions of a binary package and of a library."""
     def output(*argv: str) -> str:
@@ -273,5 +282,5 @@ if __name__ == "__main__":
                             one_command_updates_the_lock, an_altered_npm_package_is_never_used,
                             sid_is_pinned_only_for_fixes_that_stable_lacks, a_clone_builds_when_sid_has_moved_on,
                             missing_fixes_are_named_and_stop_a_release, a_clone_builds_without_the_lists_of_sid,
-                            the_lock_returns_to_stable_when_that_has_caught_up,
+                            the_lock_returns_to_stable_when_that_has_caught_up, backports_are_used_only_on_request_and_are_locked,
                             one_target_builds_a_release_again_with_current_packages], World(Path(tmp))))

@@ -72,8 +72,12 @@ def upload(kubeconfig: object, node: str, archive: Path) -> "subprocess.Complete
 
 
 class Releases:
-    def __init__(self, directory: "str | Path", arch: str = "amd64") -> None:
+    def __init__(self, directory: "str | Path", arch: str = "amd64", build: "Path | None" = None) -> None:
+        """build: another one for amd64, with its own kernel. Its releases list their modules, as real ones do."""
         self.build, self.kernel = (BUILD, KERNEL) if arch == "amd64" else (arm64.BUILD, arm64.DEPS / "kernel-debian")
+        self.lists_modules = bool(build)
+        if build:
+            self.build, self.kernel = build, KERNEL.with_name("kernel-" + (build / "kernel-choice").read_text().strip())
         self.env = {**os.environ, "ARCH": arch}
         self.directory = Path(directory).resolve()
         self.directory.mkdir(parents=True, exist_ok=True)
@@ -98,6 +102,8 @@ class Releases:
         file_system = bytes(4096) if not runs else self._file_system() if drivers else self._small_file_system(work / "small")
         self._make_system(work / "system", version, file_system)
         shutil.copy(work / "system.verity", root / "lib/system.verity")
+        if self.lists_modules:
+            shutil.copy(self.build / "system.modules", work)
         (root / "lib/release-keys.pem").write_text(self.public_key)
         if fault in COMMANDS:
             (root / "fault/proc").mkdir(parents=True)

@@ -530,6 +530,29 @@ static void a_missing_driver_is_told_from_one_that_refuses(void **state)
     expect_explanation(false, "the firmware's \"RAID On\"");
 }
 
+static void a_nic_that_needs_a_newer_kernel_gets_that_advice(void **state)
+{
+    static const char nic[] = "sys/bus/pci/devices/0000:02:00.0";
+    (void)state;
+    put("proc/sys/kernel", "osrelease", "6.12.124+deb13-amd64\n");
+    put(nic, "class", "0x020000");
+    put(nic, "vendor", "0x1f0a");
+    put(nic, "device", "0x6801");
+    expect_explanation(true, "Linux 6.12 has no driver for PCI 1f0a:6801: build the image with "
+                             "KERNEL=backports");
+    put(nic, "vendor", "0x10ec");
+    expect_explanation(true, "no driver for PCI 10ec:6801: add it with");
+    put(nic, "device", "0x8127");
+    expect_explanation(true, "Linux 6.12 has no driver for PCI 10ec:8127");
+    put(nic, "device", "0x8125");
+    put("dev", "kmsg", "3,1,1,-;r8169 0000:02:00.0: unknown chip XID 689\n");
+    expect_explanation(true, "the driver r8169 has refused PCI 10ec:8125 at 0000:02:00.0 (unknown "
+                             "chip XID 689): build the image with KERNEL=backports");
+    put("proc/sys/kernel", "osrelease", "7.3.11+deb13-amd64\n");
+    expect_explanation(true, "the driver r8169 has refused PCI 10ec:8125 at 0000:02:00.0 (unknown "
+                             "chip XID 689): read the kernel's log");
+}
+
 static void a_panic_stays_the_same_when_its_dump_is_moved(void **state)
 {
     static const char dump[] =
@@ -607,6 +630,7 @@ int main(void)
         TEST(hardware_errors_in_the_log_are_told_from_ordinary_messages),
         TEST(a_boot_without_a_shutdown_is_reported_with_its_cause),
         TEST(a_missing_driver_is_told_from_one_that_refuses),
+        TEST(a_nic_that_needs_a_newer_kernel_gets_that_advice),
         TEST(emmc_wear_rises_in_steps),
         TEST(a_disk_that_does_not_respond_is_named_and_hides_no_other),
         TEST(only_failed_reads_and_writes_of_local_disks_count),

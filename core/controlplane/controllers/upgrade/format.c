@@ -7,14 +7,23 @@ bool upgrade_format_pending(const struct upgrade_controller *c)
     return ctl_format(c->unit.ctl) < c->unit.ctl->format.newest;
 }
 
-/* A newer release reads what this one writes. One in its trial may still roll back. */
-static bool is_confirmed(const struct upgrade_node *n, const struct release_version *own)
+/* Builds of one release, such as with another kernel, differ in version, so the node's own word
+ * comes first. Otherwise, a release that is no older reads what this one writes. */
+static bool can_read(const struct upgrade_node *n, int64_t format,
+                     const struct release_version *own)
 {
     struct release_version running;
     struct err err = {0};
-    return (n->has_machine || !n->exists) && !upgrade_node_switching(n) && !n->activate &&
-           release_version_parse(str_of(n->version), &running, &err) == 0 &&
+    if (n->reads_max)
+        return n->reads_max >= format;
+    return release_version_parse(str_of(n->version), &running, &err) == 0 &&
            release_version_compare(&running, own) >= 0;
+}
+
+/* A release in its trial may still roll back. */
+static bool is_confirmed(const struct upgrade_node *n)
+{
+    return (n->has_machine || !n->exists) && !upgrade_node_switching(n) && !n->activate;
 }
 
 void upgrade_format_warn(const struct upgrade_controller *c, const char *text)
@@ -49,7 +58,7 @@ int upgrade_format_raise(struct upgrade_pass *pass)
     UPGRADE_EACH_NODE (n, pass) {
         const bool reads_store = n->control_plane || (all && !n->foreign);
         members += reads_store;
-        if (!reads_store || is_confirmed(n, &own))
+        if (!reads_store || (is_confirmed(n) && can_read(n, format->newest, &own)))
             continue;
         if (n->exists)
             return 0;

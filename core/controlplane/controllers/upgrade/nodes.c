@@ -95,6 +95,8 @@ static void read_machine(struct upgrade_pass *pass, struct upgrade_node *n,
             json_path_bool(s, "booted", false) && str_is(json_path_str(s, "state"), "Trial");
     n->machine_revision = copy(pass, machine, "metadata.resourceVersion");
     n->version = copy(pass, machine, "status.version");
+    if (str_is(json_path_str(machine, "status.formats.reportedBy"), n->version))
+        n->reads_max = json_path_i64(machine, "status.formats.readsMax", 0);
     n->own_request = upgrade_text(
         pass, "%s",
         json_cstr(json_get(json_path(machine, "metadata.annotations"), UPGRADE_REQUEST)));

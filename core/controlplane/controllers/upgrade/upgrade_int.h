@@ -90,6 +90,7 @@ struct upgrade_node {
     bool has_machine, appliance, activate, on_trial;
     bool going_down;         /* by a reboot, shutdown or reset request */
     const char *own_request; /* the last request that this controller made */
+    int64_t reads_max;       /* the newest stored format of its release; 0: it does not say */
     const char *machine_revision, *version, *spec_request;
     const char *release_request, *release_phase, *release_message;
     enum trial_reason release_reason;

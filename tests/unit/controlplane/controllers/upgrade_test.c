@@ -129,6 +129,30 @@ static void a_format_is_raised_only_when_all_members_are_confirmed(void **state)
     assert_int_equal(format, 2);
 }
 
+static const char *reporting(const char *version, const char *reported_by, int reads_max)
+{
+    static int revision = 100;
+    char text[512];
+    snprintf(text, sizeof text,
+             "{'metadata':{'name':'b','uid':'b','resourceVersion':'%d'},'status':{'version':'%s',"
+             "'formats':{'readsMax':%d,'reportedBy':'%s'}}}",
+             ++revision, version, reads_max, reported_by);
+    return quoted(text);
+}
+
+static void the_format_that_a_member_reports_counts_more_than_its_version(void **state)
+{
+    (void)state;
+    begin("", NODE("a") "," NODE("b"), NODE("a") "," NODE("b"));
+    unit_list(&f, MACHINES, 10, machine("a", keelson_version, "Confirmed", ""));
+    report(reporting("99.0.0", "99.0.0", 1));
+    assert_int_equal(format, 1);
+    report(reporting("0.1.0", "0.1.1", 2)); /* it has rolled back since */
+    assert_int_equal(format, 1);
+    report(reporting("0.1.1", "0.1.1", 2));
+    assert_int_equal(format, 2);
+}
+
 static void annotate(const char *version, int revision)
 {
     char text[256];
@@ -328,6 +352,8 @@ int main(void)
         cmocka_unit_test_teardown(a_member_without_a_node_is_named_until_its_annotation_is_right,
                                   teardown),
         cmocka_unit_test(the_warning_ends_with_the_leadership),
+        cmocka_unit_test_teardown(the_format_that_a_member_reports_counts_more_than_its_version,
+                                  teardown),
         cmocka_unit_test_teardown(without_members_a_format_waits_for_all_nodes, teardown),
         cmocka_unit_test_teardown(
             no_format_is_raised_during_an_upgrade_and_nodes_are_told_the_current_one, teardown),
