@@ -79,6 +79,13 @@ int host_remove_mounts(int data_fd, struct err *err)
     return rc;
 }
 
+bool host_is_replica(int dir_fd, const char *name)
+{
+    CLEANUP_FD int fd = -1;
+    return path_open_plain(dir_fd, name, O_RDONLY | O_DIRECTORY, true, &fd) == 0 &&
+           replica_is_copy(fd) && file_exists(fd, "data");
+}
+
 int host_remove_replicas(bool only_suspended, struct err *err)
 {
     return host_find_runtime() ? 0 : replica_remove_all(only_suspended, err);

@@ -115,13 +115,16 @@ def the_host_shuts_down_as_the_primary_and_returns(s: Site) -> None:
     s.check()
 
 
-def uninstalling_removes_the_devices_and_keeps_the_copy(s: Site) -> None:
+def uninstalling_erases_only_a_copy_that_is_named(s: Site) -> None:
     s.move_to(HOST)
+    assert s.volume.name in s.debian.sh("! keelson uninstall --yes --delete-data")
+    s.writes.wait_written(HOST)
     s.debian.sh("keelson uninstall --yes")
     same(s.debian.sh("ls /sys/block | grep -e drbd -e 'loop1[23]...' || true"), "")
     s.debian.sh(f"test -s /var/lib/keelson/volumes/{s.volume.name}/data")
     s.writes.wait_written(APPLIANCE, seconds=SECONDS)
     s.writes.check(s.volume.rows)
+    s.debian.sh(f"keelson uninstall --yes --delete-data --erase-volumes {s.volume.name}; test ! -e /var/lib/keelson/volumes")
 
 
 if __name__ == "__main__":
@@ -130,4 +133,4 @@ if __name__ == "__main__":
     sys.exit(hosts.run(Site(), [(step.__name__.replace("_", " "), step) for step in (
         the_claim_says_what_the_host_lacks, with_the_package_the_pod_runs_on_either_node, the_pod_outlasts_a_restart_of_the_service,
         an_isolated_host_loses_the_volume, the_host_shuts_down_as_the_primary_and_returns,
-        uninstalling_removes_the_devices_and_keeps_the_copy)], keep_going=False))
+        uninstalling_erases_only_a_copy_that_is_named)], keep_going=False))

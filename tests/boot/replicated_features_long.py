@@ -316,12 +316,30 @@ def the_copy_of_a_deleted_node_is_rebuilt_on_the_third(c: Cluster) -> None:
         c.power_on(primary)
 
 
+def only_an_orphaned_copy_can_be_removed(c: Cluster) -> None:
+    volume = create(c, "moved")
+    files = fill(c, "moved")
+    primary, secondary, third = volume.roles()
+    copy = c.on(secondary, f"ls -d /host/state/disks/bulk/*/{volume.name}").strip()
+    remove = f"keelson files remove {secondary} {copy.removeprefix('/host')} --contents --yes"
+    assert "delete its claim" in c.command(f"if {remove}; then exit 1; fi")
+    disk = c.on(third, "ls -d /host/state/disks/bulk/keelson-*").strip().rpartition("/keelson-")[2]
+    c.api().patch("replicatedvolume", volume.name, {"spec": {"copies": [
+        one if one["node"] == primary else {"node": third, "diskID": disk} for one in volume.record()["spec"]["copies"]]}})
+    until(lambda: c.command(f"keelson disk usage {secondary}"), lambda usage: "orphaned" in usage)
+    volume.wait_healthy(SECONDS)
+    until(lambda: c.command(remove) or True)
+    same(c.on(secondary, f"ls {copy}"), "")
+    same(pods.inside(c, "moved", LIST), files)
+
+
 STEPS = {"limit": a_volume_has_its_size_on_either_node, "expansion": a_volume_is_expanded_under_writes,
          "import": an_export_is_imported_over_a_volume_that_is_more_than_half_full, "backup": a_backup_is_restored_and_undone_on_the_other_node,
          "undelete": a_deleted_volume_returns_with_two_copies, "clone": a_local_volume_is_cloned_into_a_replicated_one_and_back,
          "encryption": an_encrypted_volume_is_unreadable_outside_and_opens_on_either_node_alone, "port": only_the_peer_connects,
          "deployment": the_pod_of_a_deployment_fails_over, "frozen": a_frozen_volume_stops_its_pod_and_blocks_nothing_else,
          "reset": a_reset_spares_the_last_current_copy, "wireguard": wireguard_carries_the_traffic,
+         "orphan": only_an_orphaned_copy_can_be_removed,
          "rebuild": the_copy_of_a_deleted_node_is_rebuilt_on_the_third}
 
 

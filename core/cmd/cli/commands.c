@@ -324,6 +324,7 @@ const struct cli_command cli_commands[] = {
     {"uninstall", "", uninstall_main, "[FLAG...]",
      "Removes Keelson from this Linux host: service, pods, mounts, cgroups and network.\n"
      "  --delete-data             also delete the cluster's state, images and local volumes\n"
+     "  --erase-volumes NAME,...  and this host's copies of these replicated volumes\n"
      "  --data DIR                data directory (default: the service's, or /var/lib/keelson)\n"
      "  --yes                     do not ask for confirmation; also -y"},
     {0},

@@ -80,6 +80,41 @@ static bool is_data(const char *name)
            str_starts(str_of(name), STR(STORED_FORMAT_FILE_PREFIX));
 }
 
+static bool is_named(const char *names, struct str volume)
+{
+    for (struct str rest = str_of(names), name; str_split(&rest, ',', &name);)
+        if (str_eq(name, volume))
+            return true;
+    return false;
+}
+
+/* Without the API, any copy of a replicated volume may be its last current one. */
+static int check_copies(const struct host_node *node, const char *erase, struct err *err)
+{
+    CLEANUP_BUF struct buf names = {0};
+    int fd = -1, rc = 0;
+    if (!file_exists(node->data_fd, "volumes") ||
+        (rc = file_open_dir(node->data_fd, "volumes", &fd, err)) < 0)
+        return rc;
+    buf_init(&names, ARENA_BYTES);
+    rc = host_list_directory(fd, &names, err);
+    bool found = false;
+    for (struct str rest = buf_str(&names), name;
+         rc == 0 && rest.n && str_split(&rest, 0, &name);) {
+        if (strchr(name.p, '+') || is_named(erase, name) || !host_is_replica(fd, name.p))
+            continue;
+        terminal_line(stderr, "%s has a copy of the replicated volume %s.", node->data_dir, name.p);
+        found = true;
+    }
+    close(fd);
+    return found
+               ? err_set(
+                     err, E_CONFLICT,
+                     "these may be the last current copies. If kubectl get replicatedvolumes shows "
+                     "others, or to lose their data, name each with --erase-volumes NAME,...")
+               : rc;
+}
+
 static int delete_data(const struct host_node *node, struct err *err)
 {
     CLEANUP_BUF struct buf names = {0};
@@ -153,9 +188,9 @@ static int uninstall(struct arena *a, const struct host_node *node, bool delete,
 int uninstall_main(int argc, char **argv)
 {
     CLEANUP_ARENA struct arena a = {0};
-    const char *data_dir = NULL;
+    const char *data_dir = NULL, *erase = "";
     bool delete = false, yes = false;
-    const struct args_option options[] = {{"--data", &data_dir}, {0}};
+    const struct args_option options[] = {{"--data", &data_dir}, {"--erase-volumes", &erase}, {0}};
     const struct args_switch switches[] = {
         {"--delete-data", &delete}, {"--yes", &yes}, {"-y", &yes}, {0}};
     struct host_node node = {.data_fd = -1};
@@ -164,6 +199,8 @@ int uninstall_main(int argc, char **argv)
         return 2;
     arena_init(&a, ARENA_BYTES);
     int rc = host_node_open(&a, "uninstall", data_dir, &node, &err);
+    if (rc == 0 && delete && node.data_fd >= 0)
+        rc = check_copies(&node, erase, &err);
     if (rc == 0)
         rc = uninstall(&a, &node, delete, yes, &err);
     if (node.data_fd >= 0)

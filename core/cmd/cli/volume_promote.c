@@ -89,8 +89,10 @@ static int promote(struct session *s, struct promotion *p, struct err *err)
     struct volume_place volume;
     struct json *record;
     int rc = session_open(s, err);
-    if (rc < 0 || (rc = volume_find(s, p->word, p->ns, &volume, err)) < 0)
+    if (rc < 0)
         return rc;
+    if ((rc = volume_find(s, p->word, p->ns, &volume, err)) < 0)
+        return rc == -E_NOT_FOUND ? err_wrap(err, rc, "name a claim, or a volume as pv/NAME") : rc;
     if (!volume.replicated)
         return err_set(err, E_INVALID, "%s is not a replicated volume", p->word);
     p->path = session_path(s, REPLICATED_VOLUMES_PATH "/", volume.name, "");

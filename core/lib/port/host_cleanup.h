@@ -28,6 +28,8 @@ int host_remove_mounts(int data_fd, struct err *err) MUST_CHECK;
 /* The devices of replicated volumes, unless a node is running. With `only_suspended`, it only fails
  * the I/O of those that wait for their peers, so that their pods can exit. */
 int host_remove_replicas(bool only_suspended, struct err *err) MUST_CHECK;
+/* Whether that entry of a directory of volumes is a copy of a replicated volume, with its data. */
+bool host_is_replica(int dir_fd, const char *name);
 /* Keelson's links, routes, nftables tables and IPVS services, and the DNS address. */
 int host_remove_network(const struct net_addr *dns, struct err *err) MUST_CHECK;
 

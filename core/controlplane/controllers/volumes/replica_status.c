@@ -236,7 +236,8 @@ struct replica_status replica_policy_describe(struct arena *a, const struct repl
     if (f->key_missing) {
         say(&w,
             "Its key is missing, so it cannot be mounted again: restore the "
-            "Secret " REPLICATED_SECRET_NAMESPACE "/" REPLICATED_SECRET_PREFIX "%s from a backup.",
+            "Secret " REPLICATED_SECRET_NAMESPACE "/" REPLICATED_SECRET_PREFIX
+            "%s from a backup, or export its data before it moves.",
             json_path_cstr(f->record, "metadata.name"));
         w.status.is_passing = false;
     }

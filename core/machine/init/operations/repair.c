@@ -132,7 +132,12 @@ int operation_remove_files(struct operation_call *call, struct err *err)
         return err_set(err, E_INVALID, "mode must be recursive or contents");
     CLEANUP_LOCATION struct location l;
     const int rc = enter(call, &setup_file_remover_rights, &l, err);
-    return rc < 0 ? rc : files_remove(&l, removal, err);
+    if (rc < 0)
+        return rc;
+    if (removal == FILES_REMOVE_CONTENTS && !l.below[0] &&
+        json_path_bool(call->arguments, "orphan", false))
+        l.is_replica = false;
+    return files_remove(&l, removal, err);
 }
 
 /* ---- imports ---- */

@@ -17,7 +17,8 @@ int operation_disk_usage(struct operation_call *call, struct err *err) MUST_CHEC
 /* {path}. See drivers/repair/files.h. The second returns {changed, errors, errorLines}. */
 int operation_list_files(struct operation_call *call, struct err *err) MUST_CHECK;
 int operation_read_files(struct operation_call *call, struct err *err) MUST_CHECK;
-/* {path, mode: "", "recursive" or "contents"}. It has no response. */
+/* {path, mode: "", "recursive" or "contents", orphan}. It has no response. A copy of a replicated
+ * volume can only be emptied, and only with `orphan`. */
 int operation_remove_files(struct operation_call *call, struct err *err) MUST_CHECK;
 
 /* {path, sizeBytes} of a volume. Unpacks the archive, durably, into a directory beside it. */

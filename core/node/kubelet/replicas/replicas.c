@@ -251,6 +251,17 @@ bool replicas_has(const struct node *n, const char *volume)
     return replica_find(n->replicas, volume);
 }
 
+bool replicas_disown(const struct node *n, const char *volume)
+{
+    const struct replicas *m = n->replicas;
+    const struct replica *r;
+    LIST_EACH (r, &m->all, link)
+        if (!r->name[0] || cstr_eq(r->name, volume))
+            return false;
+    return !node_is_offline(n) && cache_synced(n->self) &&
+           (m->records ? cache_synced(m->records) : !is_named_by_records(n));
+}
+
 int replicas_check_usable(const struct node *n, const char *volume, struct err *err)
 {
     const struct replica *r = replica_find(n->replicas, volume);

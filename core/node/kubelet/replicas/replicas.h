@@ -34,6 +34,8 @@ bool replicas_make_room(struct node *n, const char *volume);
 const char *replicas_directory(const struct node *n, const char *volume);
 /* The name of the volume whose copy has that clean path, or lies around it; or NULL. */
 const char *replicas_owner_of(const struct node *n, struct arena *a, const char *path);
+/* Whether it is certain that neither a record nor a device of this node has that name. */
+bool replicas_disown(const struct node *n, const char *volume);
 /* The Node's data disks (kube/volume/data_disks.h), and the file system of each usable volume. */
 const struct json *replicas_and_data_disks(const struct node *n, struct arena *a,
                                            const struct json *node);

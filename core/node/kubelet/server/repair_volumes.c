@@ -158,7 +158,10 @@ void repair_remove_files(struct repair *r)
     const struct node *n = r->server->node;
     const char *path = json_path_cstr(r->arguments, "path");
     const char *volume = replicas_owner_of(n, &r->arena, volumes_clean_path(&r->arena, path));
+    const char *name = strrchr(path, '/');
     struct err err = {0};
+    json_set_bool(&r->arena, r->arguments, "orphan",
+                  name && replicas_disown(n, name + 1) && str_starts(str_of(name), STR("/pvc-")));
     if (volume)
         repair_end(r,
                    err_set(&err, E_CONFLICT,
