@@ -399,6 +399,19 @@ static void primary_reboots(void)
     EXPECT(app_paused_for(&app, 0, FAILOVER_S));
 }
 
+/* As by its power button: it hands the volume over, and its pod stays in the API. */
+static void primary_is_switched_off(void)
+{
+    struct app app = {.kind = draw_kind(), .primary = WORKER, .secondary = follower(NULL)};
+    app_start(&app);
+    const int service = WORKER->service;
+    WORKER->shutting_down = WORKER->disrupted = true;
+    world_signal(service, SIGPWR);
+    WITHIN(30, unless(!world_running(service), "the service still runs"));
+    machine_power_off(WORKER);
+    WITHIN(FAILOVER_S, app_writes_on(&app, app.secondary));
+}
+
 static void cluster_shuts_down(void)
 {
     struct app app = {.primary = WORKER, .secondary = follower(NULL)};
@@ -496,6 +509,7 @@ const struct scenario replicated_failure_scenarios[] = {
     {"replicated/outdated-copy-waits", FOUR_NODES, outdated_copy_waits},
     {"replicated/secondary-reboots", FOUR_NODES, secondary_reboots},
     {"replicated/primary-reboots", FOUR_NODES, primary_reboots},
+    {"replicated/primary-is-switched-off", FOUR_NODES, primary_is_switched_off},
     {"replicated/cluster-shuts-down", FOUR_NODES, cluster_shuts_down},
     {"replicated/frozen-shutdown", FOUR_NODES, frozen_shutdown},
     {"replicated/frozen-beside-others", FOUR_NODES, frozen_beside_others},

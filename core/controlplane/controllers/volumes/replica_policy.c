@@ -130,13 +130,15 @@ static bool is_outdated(const struct step *s, const struct replica_pod *p)
     return !replicated_is_current(s->f->record, str_of(p->node));
 }
 
-/* Its node has lost the volume, and has had the time to stop the pod by itself. */
+/* Its node has lost the volume, and has had the time to stop the pod by itself. One that has
+ * reported since then has stopped it, and may have shut down before it could say that. */
 static bool is_left_behind(const struct step *s, const struct replica_pod *p)
 {
     const struct json *report = replicated_report(s->f->record, str_of(p->node));
-    if (!is_outdated(s, p) || json_path_str(report, "state").n || p->waits)
+    if (!is_outdated(s, p) || p->waits)
         return false;
-    return !p->node_ready || s->memory->silent_node == str_hash(str_of(p->node));
+    return !p->node_ready || (!json_path_str(report, "state").n &&
+                              s->memory->silent_node == str_hash(str_of(p->node)));
 }
 
 static void decide_pods(const struct step *s)
