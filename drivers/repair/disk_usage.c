@@ -32,6 +32,7 @@ static const struct group {
     {"host/var/lib", "hostPath"},
     {"images", NULL},
     {"disks", NULL},
+    {"existing", NULL},
     {"kubelet", NULL},
     {REPLICA_MOUNTS, NULL},
 };

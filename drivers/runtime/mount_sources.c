@@ -13,6 +13,7 @@
 
 #include "drivers/runtime/engine_int.h"
 #include "drivers/volume/encryption.h"
+#include "drivers/volume/existing_disk_path.h"
 #include "drivers/volume/links.h"
 #include "drivers/volume/resolve.h"
 #include "kernel-glue/abi/path.h"
@@ -110,13 +111,15 @@ static int open_on_node(const char *what, bool create, struct worker_output *out
         return err_set(&out->err, E_BAD_REQUEST, "mount source %.300s: not absolute, or too long",
                        what);
     int rc = worker_enter(out, path);
-    if (rc < 0)
+    if (rc < 0 || (rc = existing_disk_path_check(path, -1, &out->err)) < 0)
         return rc;
     rc = resolve_host_path(path, create && !names_a_device(path), sub ? &root_fd : ret_fd,
                            &out->err);
     if (rc < 0)
         return err_wrap(&out->err, rc, "mount source");
-    if ((rc = volume_encryption_check_unlocked(sub ? root_fd : *ret_fd, path, &out->err)) < 0)
+    const int fd = sub ? root_fd : *ret_fd;
+    if ((rc = existing_disk_path_check(path, fd, &out->err)) < 0 ||
+        (rc = volume_encryption_check_unlocked(fd, path, &out->err)) < 0)
         return rc;
     return sub ? open_sub_path(root_fd, path, sub + 2, out, ret_fd) : 0;
 }

@@ -12,6 +12,7 @@
 #include "drivers/volume/data_disk_dir.h"
 #include "drivers/volume/deleted.h"
 #include "drivers/volume/encryption.h"
+#include "drivers/volume/existing_disk_path.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/quota.h"
 #include "lib/port/repair.h"
@@ -130,6 +131,8 @@ int local_volume_open(const struct local_volumes *own, const struct runtime_volu
     int fd = -1, rc;
     if (v->path[0] != '/')
         return err_set(err, E_INVALID, "%s is not an absolute path", v->path);
+    if ((rc = existing_disk_path_check(v->path, -1, err)) < 0)
+        return rc;
     if ((for_claim || v->make) && (rc = local_volume_open_parent(own, v->path, &parent_fd, err)) < 0)
         return rc;
     if (for_claim && str_ends(str_of(v->path), STR(DELETED_VOLUME_SUFFIX)))
@@ -140,7 +143,7 @@ int local_volume_open(const struct local_volumes *own, const struct runtime_volu
         deleted_volume_abandon_staging(parent_fd, name_of(v->path));
     if ((v->make && (rc = create(parent_fd, v, err)) < 0) || (rc = open_directory(v->path, &fd, err)) < 0)
         return rc;
-    if ((rc = check_encryption(fd, v, err)) < 0) {
+    if ((rc = existing_disk_path_check(v->path, fd, err)) < 0 || (rc = check_encryption(fd, v, err)) < 0) {
         close(fd);
         return rc;
     }

@@ -46,6 +46,26 @@ int loop_device_open(unsigned number, int file_fd, int *ret_fd)
     return 0;
 }
 
+int loop_device_open_read_only(int file_fd, unsigned block_bytes,
+                               char ret_path[LOOP_DEVICE_PATH_BYTES], int *ret_fd)
+{
+    const struct loop_config config = {.fd = (unsigned)file_fd,
+                                       .block_size = block_bytes,
+                                       .info.lo_flags = LO_FLAGS_READ_ONLY | LO_FLAGS_AUTOCLEAR |
+                                                        LO_FLAGS_DIRECT_IO};
+    CLEANUP_FD const int control = open("/dev/loop-control", O_RDWR | O_CLOEXEC);
+    const int number = control < 0 ? -1 : ioctl(control, LOOP_CTL_GET_FREE);
+    if (number < 0)
+        return failure();
+    const int fd = open(loop_device_path((unsigned)number, ret_path), O_RDONLY | O_CLOEXEC);
+    if (fd < 0 || ioctl(fd, LOOP_CONFIGURE, &config) < 0) {
+        path_close(&fd);
+        return failure();
+    }
+    *ret_fd = fd;
+    return 0;
+}
+
 int loop_device_grow(unsigned number)
 {
     char path[LOOP_DEVICE_PATH_BYTES];

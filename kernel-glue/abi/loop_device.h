@@ -1,4 +1,4 @@
-/* Loop devices with chosen numbers: loop(4). Failures are -E_* by errno, which is left set. */
+/* Loop devices: loop(4). Failures are -E_* by errno, which is left set. */
 #ifndef KERNEL_GLUE_ABI_LOOP_DEVICE_H
 #define KERNEL_GLUE_ABI_LOOP_DEVICE_H
 
@@ -11,6 +11,9 @@ const char *loop_device_path(unsigned number, char ret_path[LOOP_DEVICE_PATH_BYT
 /* Creates the device for a file, with direct I/O and without discards, and opens it with O_DIRECT.
  * It releases the file when its last user closes it. -E_BUSY: it has a file. */
 int loop_device_open(unsigned number, int file_fd, int *ret_fd) MUST_CHECK;
+/* Likewise with any free number. Every write to it fails, also one of the kernel itself. */
+int loop_device_open_read_only(int file_fd, unsigned block_bytes,
+                               char ret_path[LOOP_DEVICE_PATH_BYTES], int *ret_fd) MUST_CHECK;
 /* Takes the present size of its file. */
 int loop_device_grow(unsigned number) MUST_CHECK;
 /* 0 also if there is none. -E_BUSY: it has a file, or is open. */

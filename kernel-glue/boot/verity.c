@@ -3,13 +3,13 @@
 
 #include <fcntl.h>
 #include <linux/dm-ioctl.h>
-#include <linux/loop.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <sys/ioctl.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
+#include "kernel-glue/abi/loop_device.h"
 #include "kernel-glue/boot/disks.h"
 #include "lib/base/str_buffer.h"
 
@@ -33,22 +33,8 @@ static int attach_loop(const char *path, char ret_device[DEVICE_PATH], int *ret_
     CLOSED_AT_END int file = open(path, O_RDONLY | O_CLOEXEC);
     if (file < 0)
         return err_set_errno(err, "%s", path);
-    CLOSED_AT_END int control = open("/dev/loop-control", O_RDWR | O_CLOEXEC);
-    int number = control < 0 ? -1 : ioctl(control, LOOP_CTL_GET_FREE);
-    if (number < 0)
-        return err_set_errno(err, "no loop device");
-    snprintf(ret_device, DEVICE_PATH, "/dev/loop%d", number);
-    struct loop_config config = {.fd = (unsigned)file,
-                                 .block_size = BLOCK,
-                                 .info.lo_flags =
-                                     LO_FLAGS_READ_ONLY | LO_FLAGS_AUTOCLEAR | LO_FLAGS_DIRECT_IO};
-    int fd = open(ret_device, O_RDONLY | O_CLOEXEC);
-    if (fd < 0 || ioctl(fd, LOOP_CONFIGURE, &config) < 0) {
-        int rc = err_set_errno(err, "%s", ret_device);
-        close_open(&fd);
-        return rc;
-    }
-    *ret_fd = fd;
+    if (loop_device_open_read_only(file, BLOCK, ret_device, ret_fd) < 0)
+        return err_set_errno(err, "no loop device for %s", path);
     return 0;
 }
 

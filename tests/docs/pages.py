@@ -103,6 +103,7 @@ RUN_BY = {
     "docs/storage/database.md": GUIDES,
     "docs/storage/deleted-volumes.md": "tests/cluster/node/volumes_test.py",
     "docs/storage/encrypted-volumes.md": "tests/cluster/node/encrypted_volumes_long.py",
+    "docs/storage/existing-disks.md": "tests/boot/existing_disks_long.py",
     "docs/storage/nfs.md": "tests/boot/containers/nfs.py",
     "docs/storage/replicated-volumes.md": "tests/boot/replicated_faults_long.py",
     "docs/storage/replicated-volumes.md#1. Create the class": "tests/boot/replicated_volumes_test.py",

@@ -280,6 +280,11 @@ static void check_hardware(struct health_report *r, const struct json *node,
                               "%s: the data disk %s is %s: %s", name, json_path_cstr(d, "name"),
                               phase, json_path_cstr(d, "message"));
     }
+    for (const struct json *d = json_first(json_get(machine, "existingDisks")); d; d = d->next)
+        if (!str_is(json_path_str(d, "phase"), "Ready"))
+            health_report_add(r, about(node, true, "Existing disk not ready", NULL),
+                              "%s: the existing disk %s is %s: %s", name, json_path_cstr(d, "name"),
+                              json_path_cstr(d, "phase"), json_path_cstr(d, "message"));
     if (!json_path_bool(machine, "clock.synchronized", true))
         health_report_add(r, about(node, false, "Clock not synchronized", NULL),
                           "%s: the clock is not synchronized", name);

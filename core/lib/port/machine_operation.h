@@ -83,6 +83,11 @@
     X(DATA_DISK_PREPARE, "data-disk-prepare", operation_data_disk_prepare,                         \
       BY_NODE, 24 * 3600, ON_HOST | WITH_SETTINGS | IRREVERSIBLE) /* e2fsck of a large disk */     \
                                                                                                    \
+    /* Disks that already hold data */                                                             \
+    X(DISK_CONTENTS, "disk-contents", operation_disk_contents, BY_NODE, 300, 0)                    \
+    X(EXISTING_DISKS, "existing-disks", operation_existing_disks,                                  \
+      BY_NODE, 1800, WITH_SETTINGS | IRREVERSIBLE)                                                 \
+                                                                                                   \
     /* Releases and boot slots */                                                                  \
     X(RELEASE_STATUS, "release-status", operation_release_status, BY_NODE, 120, WITH_SETTINGS)     \
     X(RELEASE_STAGE, "release-stage", operation_release_stage,                                     \

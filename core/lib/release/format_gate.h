@@ -92,6 +92,8 @@
     X(VOLUME_JOBS, 5, OLD_RELEASE, "") \
     /* An Upgrade may take another release and have a window, and has conditions for kstatus. */ \
     X(DECLARATIVE_UPGRADES, 5, OLD_RELEASE, "") \
+    /* A configuration may have storage.existing_disks. */ \
+    X(EXISTING_DISKS, 5, OLD_RELEASE, "") \
     /* The cluster may be shut down: a NodeMachine's spec.power may have a deadline. */ \
     X(CLUSTER_SHUTDOWN, 5, OLD_RELEASE, "") \
     /* Volumes may be replicated. */ \

@@ -28,6 +28,7 @@ static const struct machine_part *const parts[] = {
 
     /* Data disks */
     &machine_part_data_disks,
+    &machine_part_existing_disks,
 
     /* Releases and boot slots */
     &machine_part_release,

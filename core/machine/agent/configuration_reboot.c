@@ -96,20 +96,27 @@ int configuration_reboot_sync(struct configuration_reboot *r, const struct json 
     return 1;
 }
 
-bool configuration_reboot_has_ended(struct configuration_reboot *r, const struct json *node)
+static bool are_mounted(struct configuration_reboot *r, const char *member,
+                        const struct json *configured)
 {
-    const struct machine_agent_options *o = machine_agent_options(r->agent);
     CLEANUP_ARENA struct arena a;
     size_t mounted = 0;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
+    for (const struct json *disk = json_first(machine_agent_get_status(r->agent, &a, member)); disk;
+         disk = disk->next)
+        mounted += str_is(json_path_str(disk, "phase"), "Ready");
+    return mounted >= json_count(configured);
+}
+
+bool configuration_reboot_has_ended(struct configuration_reboot *r, const struct json *node)
+{
+    const struct machine_agent_options *o = machine_agent_options(r->agent);
     if (!r->boot_end_ms)
         r->boot_end_ms = loop_now_ms(o->loop) + CONFIGURATION_BOOT_S * 1000 / 2;
-    for (const struct json *disk = json_first(machine_agent_get_status(r->agent, &a, "dataDisks"));
-         disk; disk = disk->next)
-        mounted += str_is(json_path_str(disk, "phase"), "Ready");
     machine_agent_wake(r->agent, RETRY_MS);
     return loop_now_ms(o->loop) >= r->boot_end_ms ||
-           (mounted >= json_count(json_path(o->settings, "storage.data_disks")) &&
+           (are_mounted(r, "dataDisks", json_path(o->settings, "storage.data_disks")) &&
+            are_mounted(r, "existingDisks", json_path(o->settings, "storage.existing_disks")) &&
             str_is(json_path_str(node, "status.nodeInfo.bootID"), o->boot_id) &&
             condition_is_true(node, "Ready"));
 }

@@ -20,7 +20,7 @@ extern const struct machine_part machine_part_configuration;
 extern const struct machine_part machine_part_encryption;
 
 /* Data disks */
-extern const struct machine_part machine_part_data_disks;
+extern const struct machine_part machine_part_data_disks, machine_part_existing_disks;
 
 /* Releases and boot slots */
 extern const struct machine_part machine_part_release;

@@ -4,6 +4,7 @@
 /* A new key gets a row such as {"storage.encrypt", GATE_NAME, NULL}; a new enumerated
  * value one such as {"disable[]", GATE_NAME, "forced-detach"}. */
 const struct config_addition config_additions[] = {
+    {"storage.existing_disks", GATE_EXISTING_DISKS, NULL},
     {"node_failure", GATE_NODE_FAILURE_KEYS, NULL},
     {"api.default_toleration_seconds", GATE_NODE_FAILURE_KEYS, NULL},
     {"kernel.watchdog", GATE_SHUTDOWN_KEYS, NULL},

@@ -15,6 +15,7 @@
 #include "machine/config/config_check.h"
 #include "machine/config/config_disable.h"
 #include "machine/config/config_kernel.h"
+#include "machine/config/config_keys_existing_disks.h"
 #include "machine/config/config_keys_firewall.h"
 #include "machine/config/config_keys_network.h"
 #include "machine/config/config_keys_node_failure.h"
@@ -304,6 +305,7 @@ const struct config_key config_keys[] = {
     {"storage.encrypt", .type = CONFIG_BOOL, .restarts = RESTART(NODE), .preset = "false",
      .description = "[encrypt](../storage/encrypted-volumes.md) the local volumes that are created "
                     "on this node from now on"},
+    EXISTING_DISK_ROWS,
     {"storage.data_disks", .type = CONFIG_MAP, .restarts = RESTART(NODE), .max = DATA_DISKS_MAX,
      .ok = config_name_ok, .expected = "up to 32 disks, each named by a DNS label like bulk",
      .default_text = "none",

@@ -1,5 +1,6 @@
 /* Validates `storage`. See config_check.h. */
 #include "machine/config/config_check.h"
+#include "machine/config/config_keys_existing_disks.h"
 
 enum { MOUNT_POINT_MAX_BYTES = 200, WIPE_CODE_GROUPS = 4 };
 
@@ -26,6 +27,11 @@ bool config_mount_point_ok(struct str text)
 static bool has(const struct config_value *v, const char *key)
 {
     return !json_absent(json_get(v->json, key));
+}
+
+const char *config_check_existing_disk(struct config_value *v)
+{
+    return has(v, "uuid") || has(v, "label") ? NULL : "the uuid or the label of a file system";
 }
 
 const char *config_check_data_disk(struct config_value *v)

@@ -18,6 +18,7 @@ char keelson_version[VERSION_BYTES] = KEELSON_RELEASE;
 
 static bool is_appliance;
 static struct loop *loop;
+static const struct json *settings;
 static struct machine_operations of_host;
 
 static struct pending {
@@ -68,7 +69,8 @@ static void respond_for_host(void *ctx, const struct operation_result *of_operat
 static int request(void *self, enum machine_operation operation, const struct json *arguments,
                    int fd, operation_done_fn *done, void *ctx)
 {
-    struct appliance_call call = {.operation = operation, .arguments = arguments, .result.fd = -1};
+    struct appliance_call call = {
+        .operation = operation, .arguments = arguments, .settings = settings, .result.fd = -1};
     struct pending *p = pending;
     const bool served = world_call(APPLIANCE_CALL, &call);
     if (!served && !call.addition)
@@ -113,6 +115,7 @@ int __wrap_machine_agent_new(const struct machine_agent_options *options,
 {
     struct machine_agent_options o = *options;
     o.appliance = is_appliance;
+    settings = o.settings;
     o.operations = intercept(o.loop, o.operations);
     return __real_machine_agent_new(&o, ret_agent);
 }

@@ -15,7 +15,7 @@ enum { APPLIANCE_CALL = 100 }; /* for world_call, with a struct appliance_call *
 
 struct appliance_call {
     enum machine_operation operation;
-    const struct json *arguments;
+    const struct json *arguments, *settings;
     /* Set by the simulator. The operation has taken effect, and its response takes delay_ms. */
     struct operation_result result;
     int64_t delay_ms;

@@ -29,6 +29,7 @@ static int start_nothing(struct machine_agent *agent, void **ret_self)
 /* The parts of the machine agent that take no part in a boot. */
 const struct machine_part machine_part_hardware = {.start = start_nothing},
                           machine_part_encryption = {.start = start_nothing},
+                          machine_part_existing_disks = {.start = start_nothing},
                           machine_part_data_disks = {.start = start_nothing};
 
 static void receive_certificates(void *ctx)

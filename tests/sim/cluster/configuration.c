@@ -46,12 +46,17 @@ static const char *all_are_applied(void)
     return reason;
 }
 
+const char *configuration_apply(const char *name, const char *config)
+{
+    return apply(name, config) ?: all_are_applied();
+}
+
 void configuration_change(void)
 {
     max_pods = 120 + (int)sim_below(100);
     const char *config =
         sim_text("pods: {max_pods: %d}, store: {quota: %dMi}", max_pods, 400 + max_pods);
-    UNTIL(apply("limits", config) ?: all_are_applied());
+    UNTIL(configuration_apply("limits", config));
 }
 
 void configuration_disable_part(void)
@@ -62,7 +67,7 @@ void configuration_disable_part(void)
     sim_trace("%s", config);
     UNTIL(apply("parts", config));
     task_sleep((int64_t)sim_below(60 * SECOND));
-    UNTIL(apply("parts", "disable: []") ?: all_are_applied());
+    UNTIL(configuration_apply("parts", "disable: []"));
 }
 
 void configuration_add_manifest(void)
@@ -73,7 +78,7 @@ void configuration_add_manifest(void)
         sim_text("manifests: [{name: %s, content: \"{apiVersion: v1, kind: ConfigMap, "
                  "metadata: {name: %s, namespace: default}}\"}]",
                  name, name);
-    UNTIL(apply("manifests", config) ?: all_are_applied());
+    UNTIL(configuration_apply("manifests", config));
     UNTIL(owner_get(sim_text(CORE_API "/configmaps/%s", name), &object));
 }
 

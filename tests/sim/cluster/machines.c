@@ -6,6 +6,7 @@
 #include "lib/codec/condition.h"
 #include "tests/sim/cluster/backups.h"
 #include "tests/sim/cluster/encryption.h"
+#include "tests/sim/cluster/existing_disks.h"
 #include "tests/sim/cluster/pods.h"
 #include "tests/sim/cluster/replicas.h"
 #include "tests/sim/cluster/restic.h"
@@ -130,7 +131,7 @@ static long serve_call(int machine, int operation, void *argument)
 {
     if (operation == APPLIANCE_CALL)
         return slots_serve(&machines[machine], argument) || restic_serve(machine, argument) ||
-               encryption_serve(machine, argument);
+               encryption_serve(machine, argument) || existing_disks_serve(argument);
     if (replicas_serve(machine, (enum table_call)operation, argument))
         return 0;
     const long table = containers_call(machine, operation, argument);

@@ -6,6 +6,7 @@
 #include "tests/sim/cluster/configuration.h"
 #include "tests/sim/cluster/credentials.h"
 #include "tests/sim/cluster/encryption.h"
+#include "tests/sim/cluster/existing_disks.h"
 #include "tests/sim/cluster/faults.h"
 #include "tests/sim/cluster/machines.h"
 #include "tests/sim/cluster/maintenance.h"
@@ -58,6 +59,7 @@ static const struct action operation_rows[] = {
     {"volume-clone", volume_clone},
     {"undelete", volume_undelete},
     {"encrypt", encryption_use_volume},
+    {"existing-disk", existing_disks_use},
     {"reinstall", nodes_reinstall},
     {"reboot", power_reboot},
     {"shutdown", power_shut_down_each},

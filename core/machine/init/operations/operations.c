@@ -5,6 +5,7 @@
 #include "machine/init/operations/configuration.h"
 #include "machine/init/operations/data_disks.h"
 #include "machine/init/operations/encryption.h"
+#include "machine/init/operations/existing_disks.h"
 #include "machine/init/operations/kernel_arguments.h"
 #include "machine/init/operations/logs.h"
 #include "machine/init/operations/machine.h"
