@@ -85,6 +85,9 @@ class Machine(Pc):
     def start_pod(self, name: str, claim: str) -> None:
         self.node.apply(pods.pod(name, volume={"persistentVolumeClaim": {"claimName": claim}}, nodeName="", securityContext={"runAsUser": 0}))
 
+    def wait_restarted(self, name: str, count: int) -> None:
+        self.node.until(lambda: self.node.get("pod", name)["status"]["containerStatuses"][0], lambda c: c["restartCount"] >= count and c["ready"])
+
     def add_volume(self, name: str, path: str) -> None:
         volume, claim = (self.node.get(kind, "photos")["spec"] for kind in ("pv", "pvc"))
         self.node.apply(pods.thing("PersistentVolume", name, spec={**volume, "claimRef": {"namespace": "default", "name": name}, "local": {"path": path}}),
@@ -157,6 +160,7 @@ def all_five_are_written_and_what_is_unsafe_is_refused(m: Machine) -> None:
         m.start_pod(name, name)
     for name, kind in FIVE.items():
         same(m.wait_disk(name, "Ready", writable=True)["type"], kind)
+    for name in FIVE:
         m.node.wait_running(name)
         m.node.run(name, f"echo {name} >/v/Größe")
     m.wait_disk("twins", "Refused", "both /dev/sd")
@@ -187,7 +191,7 @@ def the_power_fails_while_all_five_are_dirty(m: Machine) -> None:
 
     m.boot(*FIVE)
     for name in FIVE:
-        m.node.until(lambda name=name: m.node.get("pod", name)["status"]["containerStatuses"][0], lambda c: c["restartCount"] and c["ready"])  # type: ignore[misc]
+        m.wait_restarted(name, 1)
     retry(stop_dirty, 300)
     m.kill()
 
@@ -200,7 +204,8 @@ def while_they_are_absent_pods_wait(m: Machine) -> None:
     m.start_pod("waiting", "photos")
     m.node.wait_failed_mount("waiting", ABSENT)
     m.node.wait_failed_mount("host-path", ABSENT)
-    same([name for name in FIVE if "running" in m.node.get("pod", name)["status"]["containerStatuses"][0]["state"]], [])
+    for name in FIVE:
+        m.node.wait_event(name, f"the existing disk {name} {ABSENT}")
     health = subprocess.run([m.binary, "health", "--kubeconfig", m.kubeconfig()], capture_output=True, text=True, check=False)
     assert health.returncode and "the existing disk photos is Missing" in health.stdout, health
 
@@ -212,7 +217,7 @@ def read_only_mounts_leave_dirty_logs_as_they_are(m: Machine) -> None:
         m.attach(name)
     for name in FIVE:
         m.wait_disk(name, "Ready", "" if name == "xfs" else "not unmounted cleanly")
-        m.node.until(lambda name=name: m.node.get("pod", name)["status"]["containerStatuses"][0], lambda c: c["ready"])  # type: ignore[misc]
+        m.wait_restarted(name, 2)
         same(m.node.run(name, "cat /v/Größe"), f"{name}\n")
     for name in "asleep", "damaged":
         m.wait_disk(name, "Ready")

@@ -38,6 +38,7 @@ import { WorkloadLog } from "./workload-log";
 import { CronJobSummary, WorkloadSummary } from "./workloads";
 
 const Editor = lazy(() => import("./editor"));
+const Storage = lazy(() => import("./storage"));
 const Terminal = lazy(() => import("./terminal"));
 /** Long, and for a Secret it has the data. */
 const LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration";
@@ -60,7 +61,7 @@ const WORKLOAD = { Summary: WorkloadSummary, tabs: { Logs: WorkloadLog } };
 const KINDS: Record<string, KindView> = {
   "/Node": view({
     Summary: NodeSummary,
-    tabs: { Hardware: NodeHardware, Disk: NodeDisk, Logs: NodeLog },
+    tabs: { Hardware: NodeHardware, Storage, Disk: NodeDisk, Logs: NodeLog },
     actions: [Cordon, Drain, Power],
   }),
   "/Pod": view({ Summary: PodSummary, Spec: ContainerSetups, tabs: { Logs: PodLog, Terminal } }),

@@ -4,7 +4,8 @@
 #include "machine/install/existing_disk_choice.h"
 #include "machine/install/superblock.h"
 
-#define ORIGINAL "{\"device\":\"original\",\"uuid\":\"AB-12\",\"label\":\"Photos\",\"serial\":\"1\"}"
+#define ORIGINAL \
+    "{\"device\":\"original\",\"uuid\":\"AB-12\",\"label\":\"Photos\",\"serial\":\"1\"}"
 #define COPY     "{\"device\":\"copy\",\"uuid\":\"AB-12\",\"label\":\"Photos\",\"serial\":\"2\"}"
 #define NAMESAKE "{\"device\":\"other\",\"uuid\":\"CD-34\",\"label\":\"Photos\",\"serial\":\"1\"}"
 #define BY_LABEL "{\"label\":\"Photos\"}"
