@@ -106,9 +106,11 @@ def make_disks(m: Machine) -> None:
     run("mkfs.btrfs", "-q", "-L", "Pool", m.image("pool1", 128), m.image("pool2", 128))
     for name, label in ("exfat", "Bücher"), ("twin1", "Twin"):
         run("mkfs.exfat", "-L", label, m.image(name, 16))
+        run("tune.exfat", "-I", f"0x{label.encode().hex()[:8]}", m.image(name))  # mkfs takes it from the time
     Disk(m.image("twin1")).copy("twin2")
     for name, label in ("ntfs", "Bücher📷"), ("asleep", "Asleep"):
         run("mkntfs", "-FQq", "-L", label, m.image(name, 16))
+        run("ntfslabel", f"--new-serial={name.encode().hex():a<16}", m.image(name))
     (files / "hiberfil.sys").write_bytes(b"HIBR".ljust(8192, b"\0"))
     run("ntfscp", m.image("asleep"), files / "hiberfil.sys", "hiberfil.sys")
     run("mkfs.ext4", "-qF", "-L", "Damaged", m.image("damaged", 16))

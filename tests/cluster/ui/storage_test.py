@@ -15,7 +15,7 @@ from page import Page
 from pods import same, thing
 
 GIB = 1 << 30
-CODE, UUID = "0123-4567-89ab-cdef", "0AD5D9635FF01372"
+CODE, UUID, DISK_ID = "0123-4567-89ab-cdef", "0AD5D9635FF01372", "5f0c2a1e-7b3d-4c59-9e21-0a6d8f4b7c13"
 OF_FILE = {"fast": {"disk": {"model": "Samsung*"}}}
 DISKS = [{"name": "sda", "model": "KINGSTON SA400", "serial": "K-1", "sizeBytes": 112 * GIB, "system": True},
          {"name": "nvme0n1", "model": "Samsung SSD 980", "serial": "S-1", "sizeBytes": 932 * GIB},
@@ -137,6 +137,10 @@ def a_data_disk_joins_those_of_the_file_and_is_erased_on_request(h: Node, page: 
     page.picture("storage-erase")
     page.confirm("Erase")
     same(h.configured("data_disks"), {**OF_FILE, "bulk": {"disk": {"serial": "WD-b"}, "wipe": CODE}})
+    h.report(dataDisks=[FAST, {"name": "bulk", "phase": "Refused", "device": "/dev/sdb", "wipeCode": CODE, "id": DISK_ID}])
+    page.click("Import")
+    page.confirm("Import")
+    same(h.configured("data_disks"), {**OF_FILE, "bulk": {"disk": {"serial": "WD-b"}, "import": DISK_ID}})
 
 
 def in_browser(step: Callable[[Node, Page], None]) -> tuple[str, Callable[[Node], None]]:

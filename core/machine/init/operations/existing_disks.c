@@ -7,7 +7,6 @@
  */
 #include "machine/init/operations/existing_disks.h"
 
-#include <fcntl.h>
 #include <sys/file.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -94,9 +93,9 @@ static int check_mount(struct existing_disk *d, struct err *err)
     d->status = json_clone(a, json_get(record, "status"));
     if (statvfs(d->mount_point, &fs) < 0 || access(d->mount_point, X_OK) < 0 ||
         (json_path_bool(d->entry, "writable", false) && has_stopped_writing(a, device, &fs)))
-        return err_set(err, E_IO,
-                       "the kernel has found errors in its file system. Check it on another "
-                       "machine, or set writable: false");
+        return err_set(
+            err, E_IO,
+            "the kernel has found errors in its file system. Check it on another machine");
     json_set_i64(a, d->status, "capacityBytes", (int64_t)(fs.f_blocks * fs.f_frsize));
     return 1;
 }
@@ -170,10 +169,11 @@ static int reconcile(struct existing_disk *d, struct err *err)
         if (disks_detach(d->mount_point) < 0)
             return err_set_errno(err, "cannot unmount %s", d->mount_point);
     }
-    if (!d->entry)
-        return unlink(d->binding_path) < 0 && file_exists(FILE_HERE, d->binding_path)
-                   ? err_set_errno(err, "%s", d->binding_path)
-                   : 0;
+    if (!d->entry) {
+        rc = file_exists(FILE_HERE, d->binding_path) ? file_remove(FILE_HERE, d->binding_path) : 0;
+        return rc < 0 ? err_set(err, E_IO, "cannot remove %s: %s", d->binding_path, err_text(rc))
+                      : 0;
+    }
     if ((rc = data_disk_make_mount_point(d->mount_point, err)) < 0 ||
         (rc = read_record(d->call->arena, d->binding_path, &binding, err)) < 0)
         return rc;

@@ -41,6 +41,7 @@ export interface Member {
 }
 
 export interface DataDisk extends Mounted {
+  id?: string;
   wipeCode?: string;
   mirror?: { state: string; message?: string; progressPercent?: number; members?: Member[] };
 }

@@ -88,6 +88,18 @@ function DataDisks({ machine }: OnMachine): VNode {
   const { appliance, dataDisks = [] } = machine.status ?? {};
   const actions = (disk: disks.DataDisk): VNode => (
     <>
+      {disk.phase === "Refused" && disk.id && disk.wipeCode && (
+        <Action label="Import" title={`Import ${disk.name}?`}>
+          <Confirm
+            verb="Import"
+            run={() =>
+              disks.updateEntry(machine, "data_disks", disk.name, { import: disk.id, wipe: undefined })
+            }
+          >
+            <p>The node uses {disk.device} with the volumes that it holds.</p>
+          </Confirm>
+        </Action>
+      )}{" "}
       {disk.wipeCode && (
         <Action label="Erase" title={`Erase ${disk.name}?`}>
           <ConfirmCode

@@ -80,6 +80,7 @@ static void a_linux_host_refuses_them(void **state)
 {
     (void)state;
     open_with("{'storage':{'existing_disks':{'a':{}}}}");
+    fake.options.appliance = false;
     fake_respond(OPERATION_EXISTING_DISKS, -E_UNSUPPORTED, NULL);
     assert_string_equal(json_path_cstr(json_first(json_get(fake.status, "existingDisks")), "phase"),
                         "Refused");

@@ -12,7 +12,6 @@
 
 static const char *chosen(const char *contents, const char *entry, const struct json *binding)
 {
-    struct err err = {0};
     const struct json *found = existing_disk_choose(parse(contents), parse(entry), binding, &err);
     if (found)
         return json_path_cstr(found, "device");
