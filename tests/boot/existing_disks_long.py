@@ -21,8 +21,9 @@ from waiting import retry  # noqa: E402
 PAGE = "docs/storage/existing-disks.md"
 FIVE = {"photos": "ext4", "xfs": "xfs", "btrfs": "btrfs", "exfat": "exfat", "ntfs": "ntfs"}
 OTHERS = ("twin1", "twin2", "pool1", "pool2", "asleep", "damaged")
-REFUSED = {"twins": {"label": "Twin"}, "pool": {"label": "Pool"}, "asleep": {"label": "Asleep", "writable": True},
-           "damaged": {"label": "Damaged", "writable": True}}
+REFUSED: dict[str, Object] = {
+    "twins": {"label": "Twin"}, "pool": {"label": "Pool"}, "asleep": {"label": "Asleep", "writable": True},
+    "damaged": {"label": "Damaged", "writable": True}}
 ABSENT = "is not mounted; see status.existingDisks"
 os.environ["LC_ALL"] = "C.UTF-8"
 
@@ -186,7 +187,7 @@ def the_power_fails_while_all_five_are_dirty(m: Machine) -> None:
             m.node.run(name, "dd if=/dev/urandom of=/v/log-$(cat /proc/sys/kernel/random/uuid) bs=4k count=1 conv=fsync 2>&1")
         m.monitor("stop")
         assert "needs_recovery" in says("dumpe2fs", "-h", f"{m.image('photos')}?offset={MIB}")
-        assert "<DIRTY>" in says("xfs_logprint", "-tf", m.image("xfs"))
+        assert "<DIRTY>" in says("xfs_logprint", "-t", m.image("xfs"))
         assert "log_root\t\t0\n" not in says("btrfs", "inspect-internal", "dump-super", m.image("btrfs"))
         assert m.image("exfat").read_bytes()[106] & 2
         assert "scheduled for check" in says("ntfsls", m.image("ntfs"))
