@@ -12,7 +12,7 @@ from typing import Any, Callable
 sys.path[:0] = [str(Path(__file__).resolve().parents[2] / name) for name in ("lib", "docs")]
 import hosts
 from page import Page
-from pods import same, thing
+from pods import same, thing, until
 
 GIB = 1 << 30
 CODE, UUID, DISK_ID = "0123-4567-89ab-cdef", "0AD5D9635FF01372", "5f0c2a1e-7b3d-4c59-9e21-0a6d8f4b7c13"
@@ -64,6 +64,8 @@ def start(h: Node) -> None:
         {"key": "storage.data_disks", "value": json.dumps(OF_FILE), "source": "file"},
         {"key": "storage.existing_disks", "value": "none", "source": "default"}]})
     said = subprocess.check_output([h.binary, "ui", "--kubeconfig", h.kubeconfig("node1")], text=True)
+    # Chromium aborts its requests when an address of its namespace becomes valid.
+    until(lambda: subprocess.check_output(["ip", "-6", "address", "show", "tentative"], text=True), lambda left: not left)
     h.page = Page()
     h.page.emulate(1280, 800)
     h.page.driver.get(f"https://{h.host('node1').api}" + re.findall(r"/ui/#code=\S+", said)[0])
