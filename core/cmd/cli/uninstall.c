@@ -188,7 +188,7 @@ static int uninstall(struct arena *a, const struct host_node *node, bool delete,
 int uninstall_main(int argc, char **argv)
 {
     CLEANUP_ARENA struct arena a = {0};
-    const char *data_dir = NULL, *erase = "";
+    const char *data_dir = NULL, *erase = NULL;
     bool delete = false, yes = false;
     const struct args_option options[] = {{"--data", &data_dir}, {"--erase-volumes", &erase}, {0}};
     const struct args_switch switches[] = {
@@ -200,7 +200,7 @@ int uninstall_main(int argc, char **argv)
     arena_init(&a, ARENA_BYTES);
     int rc = host_node_open(&a, "uninstall", data_dir, &node, &err);
     if (rc == 0 && delete && node.data_fd >= 0)
-        rc = check_copies(&node, erase, &err);
+        rc = check_copies(&node, erase ? erase : "", &err);
     if (rc == 0)
         rc = uninstall(&a, &node, delete, yes, &err);
     if (node.data_fd >= 0)

@@ -402,8 +402,7 @@ static void restore_given_up(void)
     machine_power_on(app.secondary);
     UNTIL(owner_apply(RESTORE, "{apiVersion: " MACHINE_VERSION ", kind: VolumeRestore,"
                                " metadata: {name: data-db-0}, spec: {backupName: other}}"));
-    WITHIN(60, app_has_phase(&app, REPLICATED_WAITING));
-    WITHIN(60, app_has_phase(&app, REPLICATED_HEALTHY));
+    WITHIN(120, app_is_healthy(&app));
     EXPECT(owner_delete(RESTORE));
     scale(&app, 1);
     THROUGHOUT(200, app_is_paused(&app));

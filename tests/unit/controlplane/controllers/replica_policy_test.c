@@ -161,7 +161,7 @@ static void pods_go_only_when_the_volume_has(void **state)
         {.w = {.status = TAKEN(SILENT("a")), .nodes = "ad", .pods = "a an at"}, "fff"},
         {.w = {.status = TAKEN(SILENT("a")), .nodes = "ad", .pods = "aw awt b"}, "sss"},
         {.w = {.status = TAKEN(SILENT("a")), .pods = "a"}, "s"},
-        {.w = {.status = TAKEN(REPORT("a", "Syncing", "")), .nodes = "ad", .pods = "a"}, "s"},
+        {.w = {.status = TAKEN(REPORT("a", "Syncing", "")), .nodes = "ad", .pods = "a"}, "f"},
         {.w = {.status = TAKEN(REPORT("a", "Syncing", "")), .pods = "a", .after_s = 14}, "s"},
         {.w = {.status = TAKEN(REPORT("a", "Syncing", "")), .pods = "a an av", .after_s = 15},
          "dss"},
