@@ -9,7 +9,6 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
 import cluster  # noqa: E402
 import hosts  # noqa: E402
-import pods  # noqa: E402
 import replicated  # noqa: E402
 from debian_guest import UNITS, DebianGuest, command  # noqa: E402
 from ledger import Ledger  # noqa: E402

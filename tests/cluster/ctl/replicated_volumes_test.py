@@ -82,10 +82,12 @@ def nodes_of_pods(c: Control) -> list[str]:
 def an_unusable_class_is_created_with_a_warning(c: Control) -> None:
     good = {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "wrong"}, "provisioner": KEELSON + "local",
             "volumeBindingMode": "WaitForFirstConsumer", "parameters": {"replicas": "2", "encrypted": "true", "disk": "bulk"}}
-    for change, words in (({}, ""), ({"provisioner": "example.test/other", "parameters": {"replicas": "3"}}, ""),
-                          ({"parameters": {"replicas": "3"}}, "replicas must be"), ({"parameters": {"encrypted": "yes"}}, "encrypted must be"),
-                          ({"parameters": {"numberOfReplicas": "2"}}, "numberOfReplicas is unknown"), ({"mountOptions": ["noatime"]}, "mountOptions"),
-                          ({"volumeBindingMode": "Immediate"}, "WaitForFirstConsumer")):
+    rows: list[tuple[Object, str]] = [
+        ({}, ""), ({"provisioner": "example.test/other", "parameters": {"replicas": "3"}}, ""),
+        ({"parameters": {"replicas": "3"}}, "replicas must be"), ({"parameters": {"encrypted": "yes"}}, "encrypted must be"),
+        ({"parameters": {"numberOfReplicas": "2"}}, "numberOfReplicas is unknown"), ({"mountOptions": ["noatime"]}, "mountOptions"),
+        ({"volumeBindingMode": "Immediate"}, "WaitForFirstConsumer")]
+    for change, words in rows:
         status, headers, _ = c.api.request("POST", "/apis/storage.k8s.io/v1/storageclasses?dryRun=All", json.dumps({**good, **change}),
                                            Content_Type="application/json")
         warning = headers.get("Warning", "")
