@@ -188,6 +188,12 @@ static bool is_in_use(struct arena *a, const char *name)
     return users > 0 || *sysfs_list(a, devices);
 }
 
+/* These bind to the chipset by themselves, and only report errors. */
+static bool is_monitor(const char *name)
+{
+    return str_ends(str_of(name), STR("_edac")) || cstr_eq(name, "nfit");
+}
+
 void modules_list_in_use(struct buf *out)
 {
     static const char *const patterns[] = {"/lib/modules/*/*.ko*", "/lib/modules/*/updates/*.ko*"};
@@ -197,7 +203,8 @@ void modules_list_in_use(struct buf *out)
     for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++)
         for (const char *const *path = sysfs_list(&a, patterns[i]); *path; path++) {
             const char *file = sysfs_name(*path);
-            if (module_name(str_make(file, strcspn(file, ".")), name) && is_in_use(&a, name))
+            if (module_name(str_make(file, strcspn(file, ".")), name) && !is_monitor(name) &&
+                is_in_use(&a, name))
                 buf_printf(out, " %s", name);
         }
 }
