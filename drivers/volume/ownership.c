@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "kernel-glue/abi/path_walk.h"
@@ -66,7 +67,8 @@ static int apply_entry(void *how, int dir_fd, const char *name)
 int ownership_apply(int dir_fd, const struct ownership *how)
 {
     struct stat st;
-    if (how->group < 0)
+    struct statvfs fs;
+    if (how->group < 0 || (fstatvfs(dir_fd, &fs) == 0 && fs.f_flag & ST_RDONLY))
         return 0;
     if (fstat(dir_fd, &st) < 0)
         return -err_from_errno(errno);

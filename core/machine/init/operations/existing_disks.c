@@ -8,6 +8,7 @@
 #include "machine/init/operations/existing_disks.h"
 
 #include <sys/file.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
@@ -82,6 +83,7 @@ static int check_mount(struct existing_disk *d, struct err *err)
     struct arena *a = d->call->arena;
     struct json *record;
     struct statvfs fs;
+    struct stat root; /* reading it fails once XFS has shut down */
     const int rc = read_record(a, d->mount_record_path, &record, err);
     const char *device = json_path_cstr(record, "status.device");
     const char *sequence = sequence_of(a, device);
@@ -91,7 +93,7 @@ static int check_mount(struct existing_disk *d, struct err *err)
         !cstr_eq(sequence, json_path_cstr(record, "sequence")))
         return 0;
     d->status = json_clone(a, json_get(record, "status"));
-    if (statvfs(d->mount_point, &fs) < 0 || access(d->mount_point, X_OK) < 0 ||
+    if (statvfs(d->mount_point, &fs) < 0 || stat(d->mount_point, &root) < 0 ||
         (json_path_bool(d->entry, "writable", false) && has_stopped_writing(a, device, &fs)))
         return err_set(
             err, E_IO,
