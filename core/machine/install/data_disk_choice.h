@@ -26,9 +26,8 @@ struct data_disk_candidate {
     const char *path, *model, *serial, *wwid;
     uint64_t size_bytes;
     bool is_system, read_only;
-    char id[GPT_GUID_TEXT];         /* if it is formatted, or a half; else "" */
-    const struct mirror_half *half; /* or NULL */
-    const char *owner;              /* another configured name that is bound to it; or NULL */
+    char id[GPT_GUID_TEXT]; /* if it is formatted; else "" */
+    const char *owner;      /* another configured name that is bound to it; or NULL */
 };
 
 struct data_disk_request {
@@ -39,7 +38,6 @@ struct data_disk_request {
     const char *bound_serial;  /* of the disk, when it was bound */
     const char *former_id;     /* "": it has none, or has been bound */
     bool selector_changed;     /* since it was bound */
-    bool mirrored;             /* the bound disk has become a mirror */
     int64_t formats;           /* under this name, ever */
 };
 
@@ -61,13 +59,7 @@ struct data_disk_decision {
     struct err refusal;
 };
 
-void data_disk_wipe_code(const struct data_disk_candidate *disk,
-                         const struct data_disk_inspection *found,
-                         const struct data_disk_request *r,
-                         char ret_code[DATA_DISK_WIPE_CODE_BYTES]);
-
-/* For the chosen disk. It never mounts a half: see mirror_plan.h. in_use: it is mounted or
- * otherwise claimed. */
+/* For the chosen disk. in_use: it is mounted or otherwise claimed. */
 struct data_disk_decision data_disk_decide(const struct data_disk_candidate *disk,
                                            const struct data_disk_inspection *found, bool in_use,
                                            const struct data_disk_request *r);
