@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # timeout: 3600
-"""docs/operate/rescue-iso.md with the stock ISO, Chromium and kubectl. One node breaks twice: on a legacy BIOS without a TPM,
+"""docs/recover/no-boot.md with the stock ISO, Chromium and kubectl. One node breaks twice: on a legacy BIOS without a TPM,
 and on UEFI with one. With SCREENSHOTS=DIR, the steps leave pictures of the page and of the guest's screen there."""
 
 import hashlib
@@ -26,7 +26,7 @@ from pods import pod, same, thing  # noqa: E402
 from setup_page import SetupPage  # noqa: E402
 from waiting import retry, until  # noqa: E402
 
-GUIDE, PORT = "docs/operate/rescue-iso.md", 10270
+GUIDE, PORT = "docs/recover/no-boot.md", 10270
 TPM = "-chardev socket,id=tpm0,path=tpm/socket -tpmdev emulator,id=tpm0,chardev=tpm0 -device tpm-crb,tpmdev=tpm0"
 CLASSES = {"album": "local", "archive": "bulk"}  # by claim
 PLACES = (*CLASSES, "host")

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 # guests: 2
 # timeout: 3600
-"""docs/operate/lost-machine.md with the stock ISO, Chromium and kubectl, and no keelson command: an appliance with a TPM runs
+"""docs/recover/lost-cluster.md with the stock ISO, Chromium and kubectl, and no keelson command: an appliance with a TPM runs
 PostgreSQL and SQLite, loses its disk, and another machine runs both again from the bucket, which is SeaweedFS.
 
 With the argument `recover`, it starts from what the first machine of the last run has left to its owner.
@@ -38,7 +38,7 @@ from shop_databases import NAMES, ROWS, query
 from volume_backups import BACKUPS, NAMESPACE, NEVER
 from waiting import retry, until
 
-PAGE, BACKUP_PASSPHRASE = "docs/operate/lost-machine.md", "backup-passphrase.txt"
+PAGE, BACKUP_PASSPHRASE = "docs/recover/lost-cluster.md", "backup-passphrase.txt"
 S3_PORT = 9000
 ENDPOINT = f"http://{HOST}:{S3_PORT}"
 KEPT = Path(cluster.BUILD, "test-lost-machine").absolute()  # what outlives the first machine

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # timeout: 1800
-"""What docs/operate/repair.md promises of an appliance: a full disk, hostPaths, quotas and the kernel's log."""
+"""What docs/recover/disks.md promises of an appliance: a full disk, hostPaths, quotas and the kernel's log."""
 
 import json
 import re
@@ -18,7 +18,7 @@ import steps  # noqa: E402
 from pods import Object, pod  # noqa: E402
 from waiting import until  # noqa: E402
 
-PAGE = "docs/operate/repair.md"
+PAGE = "docs/recover/disks.md"
 CLAIM = {"persistentVolumeClaim": {"claimName": "data"}}
 
 

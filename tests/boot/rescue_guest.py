@@ -9,7 +9,7 @@ import cluster  # noqa: E402
 import pages  # noqa: E402
 from pc import Disk, Pc, run  # noqa: E402
 
-RESCUE, LOGS = "docs/operate/rescue.md", "docs/operate/logs.md"
+RESCUE, LOGS = "docs/reference/rescue-port.md", "docs/operate/logs.md"
 
 
 class Guest(Pc):

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""docs/operate/backup-restore.md: the backup of a store that is filled to its quota restores with the stock image and the ISO."""
+"""docs/recover/lost-cluster.md: the backup of a store that is filled to its quota restores with the stock image and the ISO."""
 
 import base64
 import os

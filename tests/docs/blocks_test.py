@@ -20,9 +20,29 @@ def every_shell_block_is_run_or_says_why_not() -> None:
 
 
 def no_command_hides_in_another_kind_of_block() -> None:
-    found = [str(b) for page in GUIDES for b in pages.blocks(page) if b.language not in ("sh", "yaml", "json", "text")]
+    found = [str(b) for page in GUIDES for b in pages.blocks(page) if b.language not in ("sh", "output", "yaml", "json", "text")]
     found += [page for page in GUIDES if re.search(r"\n\n    +[^ \n]", pages.PART.sub("-", (pages.TOP / page).read_text()))]
-    assert not found, f"indented code, or a fence that is not sh, yaml, json or text: {found}"
+    assert not found, f"indented code, or a fence that is not sh, output, yaml, json or text: {found}"
+
+
+def every_assignment_has_a_block() -> None:
+    keys = {key for page in GUIDES for b in pages.commands(page) for key in (page, f"{page}#{b.heading}", f"{page}#{b.heading}#{b.index}")}
+    assert not set(pages.RUN_BY) - keys, f"remove these from RUN_BY: {sorted(set(pages.RUN_BY) - keys)}"
+
+
+def every_output_is_that_of_a_tested_command() -> None:
+    checked = {pages.shown_output(b) for page in GUIDES for b in pages.commands(page)}
+    left = [str(b) for page in GUIDES for b in pages.blocks(page) if b.language == "output" and b not in checked]
+    assert not left, f"no test runs a command just above these: {left}"
+
+
+def outputs_may_differ_only_in_what_varies() -> None:
+    shown = "NAME  READY  STATUS\nweb-7c9f-x2k4q  1/1  Running  5s\n...\nWrote … to disk.\n"
+    printed = "NAME READY STATUS\nother\nweb-bcdf-xzkpq 1/1 Running 2m3s\nWrote 3 files to disk.\n"
+    assert not pages.lines_missing(shown, printed)
+    for old, new in ("1/1", "0/1"), ("Running", "Pending"), ("web-", "db-"), ("STATUS", "STATUS AGE"), (" to disk", ""):
+        assert len(pages.lines_missing(shown, printed.replace(old, new))) == 1, new
+    assert pages.lines_missing("node1 Voter\nnode2 Voter", "node1 Voter\nnode2 Learner") == ["node2 Voter"]
 
 
 def tests_that_reasons_name_exist() -> None:
@@ -54,5 +74,7 @@ def the_readme_names_the_served_kubernetes_version() -> None:
 
 if __name__ == "__main__":
     sys.exit(steps.run([every_shell_block_is_run_or_says_why_not, no_command_hides_in_another_kind_of_block,
-                        tests_that_reasons_name_exist, every_install_guide_is_tested_up_to_a_first_app,
+                        every_assignment_has_a_block, every_output_is_that_of_a_tested_command,
+                        outputs_may_differ_only_in_what_varies, tests_that_reasons_name_exist,
+                        every_install_guide_is_tested_up_to_a_first_app,
                         common_searches_find_a_heading, the_readme_names_the_served_kubernetes_version]))

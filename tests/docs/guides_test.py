@@ -15,7 +15,8 @@ import hosts  # noqa: E402
 from waiting import until  # noqa: E402
 
 HA, HTTPS = "docs/install/high-availability.md", "docs/networking/https.md"
-DATABASE, BACKUP = "docs/storage/database.md", "docs/operate/backup-restore.md"
+DATABASE, BACKUP = "docs/storage/database.md", "docs/recover/backups.md"
+LOST = "docs/recover/lost-cluster.md"
 
 
 class Site(hosts.Hosts):
@@ -124,9 +125,9 @@ def a_backup_is_restored(site: Site) -> None:
     for name in site.hosts:
         site.kill(name)
     site.wipe("node1")
-    site.shell.run(BACKUP, "On the appliance")
+    site.shell.run(LOST, "On the appliance")
     site.flash("node1", "cluster/restore.img")
-    output = site.shell.run(BACKUP, "After a restore")
+    output = site.shell.run(LOST, "After a restore")
     assert "deployment.apps/hello" in output, output
     until(lambda: site.shell.script("kubectl get members -o name").split(), lambda names: names == ["member.machine.keelson.dev/node1"])
     site.shell.script(f"cp \"$KUBECONFIG\" old.kubeconfig && kubectl --kubeconfig old.kubeconfig config set-credentials old --token={token}")

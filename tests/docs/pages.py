@@ -2,7 +2,7 @@
 
 Every ```sh block is either run by the test that RUN_BY names for its page or section, or has the line
 `<!-- not run: REASON -->` above it. blocks_test.py checks that each has one of the two, and each of those tests ends
-with Shell.check_all_run."""
+with Shell.check_all_run. An ```output block shows what the ```sh block before it prints, which that checks too."""
 
 import dataclasses
 import os
@@ -20,6 +20,7 @@ KEELSON = os.path.abspath(os.environ.get("KEELSON", BUILD / "keelson"))  # a tes
 TOUR, GUIDES, OPERATIONS = "tests/docs/tour_test.py", "tests/docs/guides_test.py", "tests/cluster/machine/operations_test.py"
 LOGS, RESCUE = "tests/cluster/machine/node_logs_test.py", "tests/cluster/machine/rescue_test.py"
 RESCUE_BOOT = "tests/boot/rescue_steps.py"
+IN_PLACE, VOLUME_BACKUPS = "tests/cluster/store/in_place_test.py", "tests/cluster/store/volume_backup_long.py"
 DEV_CLUSTER = "tests/docs/dev_cluster_test.py"
 # A block's test is that of "PAGE#HEADING#INDEX", else of "PAGE#HEADING", else of "PAGE".
 RUN_BY = {
@@ -44,12 +45,6 @@ RUN_BY = {
     "docs/networking/pod-network.md": GUIDES,
     "docs/operate/access.md": "tests/cluster/access/credentials_test.py",
     "docs/operate/address-changes.md": "tests/cluster/node/addresses_test.py",
-    "docs/operate/backup-restore.md": GUIDES,
-    "docs/operate/backup-restore.md#In QEMU": TOUR,
-    "docs/operate/backup-restore.md#Take a backup#1": TOUR,
-    **{f"docs/operate/backup-restore.md#{h}": "tests/cluster/store/in_place_test.py" for h in ("Restore in place", "Without the API")},
-    "docs/operate/backup-s3.md": "tests/cluster/store/backup_s3_test.py",
-    "docs/storage/volume-backups.md": "tests/cluster/store/volume_backup_long.py",
     "docs/operate/certificates.md": "tests/cluster/access/ca_rotation_test.py",
     "docs/operate/findings.md": "tests/cluster/health/disk_faults.py",
     "docs/operate/kernel.md": "tests/boot/kernel_arguments.py",
@@ -57,8 +52,6 @@ RUN_BY = {
     "docs/operate/configuration.md": "tests/cluster/machine/configuration_test.py",
     "docs/operate/commands.md": "tests/cluster/cli/guide_test.py",
     **{f"docs/operate/commands.md#{h}": "tests/boot/commands_long.py" for h in ("Reboot a node", "Upgrade", "Shut down a node")},
-    "docs/operate/disaster-recovery.md": OPERATIONS,
-    "docs/operate/lost-machine.md": "tests/boot/lost_machine_long.py",
     "docs/operate/machines.md": "tests/boot/one_machine_long.py",
     "docs/operate/machines.md#Follow a request": "tests/cluster/machine/machine_api_test.py",
     "docs/operate/machines.md#Grant access": "tests/cluster/machine/machine_api_test.py",
@@ -77,17 +70,34 @@ RUN_BY = {
     "docs/operate/releases.md": "tests/boot/slots.py",
     "docs/operate/releases.md#Trust a key": "tests/boot/large_release_long.py",
     "docs/operate/releases.md#Reproduce a release": "tests/boot/release_long.py",
-    "docs/operate/repair.md": "tests/cluster/machine/repair_test.py",
-    "docs/operate/repair.md#Free a full disk": "tests/boot/repair_long.py",
-    "docs/reference/k3s.md": "tests/cluster/machine/repair_test.py",
+    "docs/operate/node-tools.md": "tests/cluster/machine/repair_test.py",
+    "docs/start/k3s.md": "tests/cluster/machine/repair_test.py",
     "docs/security/firewall.md": "tests/cluster/machine/firewall_test.py",
-    "docs/operate/rescue.md": RESCUE,
-    "docs/operate/rescue-iso.md": "tests/boot/iso_rescue_long.py",
-    "docs/operate/restore-objects.md": "tests/cluster/cli/objects_test.py",
-    "docs/operate/rescue.md#Unlock the disk": "tests/cluster/machine/encryption_test.py",
+    "docs/reference/rescue-port.md": RESCUE,
+    "docs/reference/rescue-port.md#Unlock the disk": "tests/cluster/machine/encryption_test.py",
     "docs/operate/service-account-tokens.md": "tests/cluster/access/signing_keys_test.py",
-    "docs/operate/troubleshooting.md": OPERATIONS,
-    "docs/operate/troubleshooting.md#Read a node's log": TOUR,
+    "docs/recover/backups.md": GUIDES,
+    "docs/recover/backups.md#Take a backup#1": TOUR,
+    **{f"docs/recover/backups.md#{h}": "tests/cluster/store/backup_s3_test.py" for h in ("Upload backups to S3", "Download a backup from S3")},
+    "docs/recover/deleted.md": "tests/cluster/cli/objects_test.py",
+    "docs/recover/deleted.md#Undelete a volume": "tests/cluster/node/volumes_test.py",
+    **{f"docs/recover/deleted.md#{h}": VOLUME_BACKUPS for h in ("With its data", "Restore a volume")},
+    "docs/recover/deleted.md#Restore in place": IN_PLACE,
+    "docs/recover/disks.md#Free a full disk": "tests/boot/repair_long.py",
+    "docs/recover/disks.md#Delete completed pods": OPERATIONS,
+    "docs/recover/disks.md#Restore after losing a disk": VOLUME_BACKUPS,
+    "docs/recover/locked-out.md": "tests/cluster/access/credentials_test.py",
+    "docs/recover/lost-cluster.md": "tests/boot/lost_machine_long.py",
+    **{f"docs/recover/lost-cluster.md#{h}": GUIDES for h in ("On the appliance", "After a restore")},
+    "docs/recover/lost-cluster.md#In QEMU": TOUR,
+    "docs/recover/lost-nodes.md": OPERATIONS,
+    "docs/recover/no-boot.md": "tests/boot/iso_rescue_long.py",
+    "docs/recover/no-start.md": RESCUE,
+    "docs/recover/no-start.md#Restore a corrupt store": IN_PLACE,
+    "docs/recover/troubleshooting.md": OPERATIONS,
+    "docs/recover/troubleshooting.md#Read a node's log": TOUR,
+    "docs/recover/volume-backups.md": VOLUME_BACKUPS,
+    "docs/reference/volume-backups.md": VOLUME_BACKUPS,
     "docs/security/audit.md": "tests/cluster/access/audit_delivery_test.py",
     "docs/security/encryption-at-rest.md": "tests/cluster/machine/stolen_disk_long.py",
     **{f"docs/security/encryption-at-rest.md#{h}": "tests/cluster/machine/encryption_test.py"
@@ -104,6 +114,7 @@ RUN_BY = {
     "docs/storage/deleted-volumes.md": "tests/cluster/node/volumes_test.py",
     "docs/storage/encrypted-volumes.md": "tests/cluster/node/encrypted_volumes_long.py",
     "docs/storage/existing-disks.md": "tests/boot/existing_disks_long.py",
+    "docs/storage/export.md": "tests/cluster/machine/repair_test.py",
     "docs/storage/nfs.md": "tests/boot/containers/nfs.py",
     "docs/storage/replicated-volumes.md": "tests/boot/replicated_faults_long.py",
     "docs/storage/replicated-volumes.md#1. Create the class": "tests/boot/replicated_volumes_test.py",
@@ -158,6 +169,32 @@ def commands(page: str) -> list[Block]:
     return [b for b in blocks(page) if b.language == "sh" and not b.not_run]
 
 
+def shown_output(block: Block) -> Block | None:
+    following = [b for b in blocks(block.page) if b.line > block.line][:1]
+    return next((b for b in following if b.language == "output" and b.heading == block.heading), None)
+
+
+def lines_missing(shown: str, printed: str) -> list[str]:
+    """Those of `shown` that have no line of their own in `printed`, in any order. An ellipsis matches anything, and a word
+    with a digit matches any word, because ages, addresses and generated names vary. A count such as 1/1 is exact."""
+    def pattern(token: str) -> str:
+        if token.isspace():
+            return r"\s+"
+        if token in ("…", "..."):
+            return ".*"
+        return "[A-Za-z0-9]+" if token.isalnum() and re.search(r"\d", token) else re.escape(token)
+
+    left, missing = [line.strip() for line in printed.splitlines()], []
+    for line in filter(None, map(str.strip, shown.splitlines())):
+        expression = "".join(map(pattern, re.findall(r"\s+|\.\.\.|(?<!\S)\d+/\d+(?!\S)|[A-Za-z0-9]+|.", line)))
+        match = next((other for other in left if re.fullmatch(expression, other)), None)
+        if match is not None:
+            left.remove(match)
+        elif expression != ".*":
+            missing.append(line)
+    return missing
+
+
 class Shell:
     """One reader's terminal. Variables and functions carry over from block to block, and a command that fails fails
     its block. The working directory looks like a built checkout, but what the commands write stays in it."""
@@ -176,14 +213,19 @@ class Shell:
         self.env["PATH"] = f"{self.dir}/build:{self.env['PATH']}"  # for keelson, as docs/README.md says
         self.env.update(KEELSON_IMG="build/keelson.img", KEELSON_ISO="build/keelson.iso", KEELSON_NETBOOT="build/keelson-netboot.efi")
         self.done: set[Block] = set()
+        self.printed: dict[Block, list[str]] = {}  # by each run
 
     def run(self, page: str, heading: str, index: int | None = None) -> str:
         """Runs the blocks under a heading, or one of them. Returns their output."""
         chosen = [b for b in commands(page) if b.heading == heading and index in (None, b.index)]
         assert chosen, f"{page} has no commands under '{heading}'"
-        output = "".join(self.script(b.text, str(b)) for b in chosen)
+        for block in chosen:
+            self.printed.setdefault(block, []).append(self.script(block.text, str(block)))
+            if record := os.environ.get("MANUAL_OUTPUTS"):
+                with open(record, "a") as f:
+                    f.write(f"## {page}#{heading}#{block.index}\n{self.printed[block][-1][-3000:]}\n")
         self.done.update(chosen)
-        return output
+        return "".join(self.printed[block][-1] for block in chosen)
 
     def script(self, text: str, name: str = "test", seconds: int = 0) -> str:
         # Output goes to a file: a daemon that a command starts would hold a pipe open.
@@ -202,5 +244,10 @@ class Shell:
         return output
 
     def check_all_run(self, test: str) -> None:
-        left = [str(b) for page in all_pages() for b in commands(page) if b.test == test and b not in self.done]
+        own = [b for page in all_pages() for b in commands(page) if b.test == test]
+        left = [str(b) for b in own if b not in self.done]
         assert not left, f"these blocks were not run: {left}"
+        for block, shown in ((b, shown_output(b)) for b in own):
+            runs = self.printed.get(block, [""])  # a test may repeat a block until the cluster has settled
+            if shown and all(lines_missing(shown.text, run) for run in runs):
+                raise AssertionError(f"{shown}: {lines_missing(shown.text, runs[-1])} is not in the output:\n{runs[-1][-2000:]}")

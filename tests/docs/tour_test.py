@@ -19,7 +19,8 @@ import steps  # noqa: E402
 from flashed_machine import DELETION, RUNNING, WEB_CONSOLE, FlashedMachine  # noqa: E402
 from waiting import until  # noqa: E402
 
-QEMU, HTTPS, BACKUP = "docs/install/qemu.md", "docs/networking/https.md", "docs/operate/backup-restore.md"
+QEMU, HTTPS, BACKUP = "docs/install/qemu.md", "docs/networking/https.md", "docs/recover/backups.md"
+LOST = "docs/recover/lost-cluster.md"
 # The tour's pods are Ready before they have printed anything, and `kubectl logs` does not wait for that.
 WAIT_BEFORE_LOGS = """kubectl() {
     while [ "$1" = logs ] && [ "$(command kubectl logs -l app=web --tail=-1 | grep -c listening)" -lt 2 ]; do sleep 1; done
@@ -53,7 +54,7 @@ def an_app_is_served_over_https(shell: pages.Shell) -> None:
 
 
 def the_log_is_read_and_a_debug_pod_sees_the_disk(shell: pages.Shell) -> None:
-    output = shell.run("docs/operate/troubleshooting.md", "Read a node's log")
+    output = shell.run("docs/recover/troubleshooting.md", "Read a node's log")
     assert len(output.splitlines()) >= 50 and "\njournal\n" in output, output
 
 
@@ -69,8 +70,8 @@ def it_passes_the_checks_of_an_installed_machine(shell: pages.Shell) -> None:
 def a_plain_backup_is_restored(shell: pages.Shell) -> None:
     shell.run(BACKUP, "Take a backup", 1)
     shell.script("kubectl create configmap after-the-backup")
-    shell.run(BACKUP, "In QEMU")
-    output = shell.run(BACKUP, "After a restore") + shell.script("kubectl get configmaps")
+    shell.run(LOST, "In QEMU")
+    output = shell.run(LOST, "After a restore") + shell.script("kubectl get configmaps")
     assert "deployment.apps/hello" in output and "after-the-backup" not in output, output
 
 

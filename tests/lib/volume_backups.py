@@ -1,4 +1,4 @@
-"""What the tests of docs/storage/volume-backups.md share. Claims are in the namespace `shop`."""
+"""What the tests of docs/recover/volume-backups.md share. Claims are in the namespace `shop`."""
 
 import base64
 import calendar
@@ -16,7 +16,7 @@ from api_client import Api
 from pods import Object, thing
 from waiting import until
 
-PAGE = "docs/storage/volume-backups.md"
+PAGE = "docs/recover/volume-backups.md"
 VERSION, BACKUPS, NAMESPACE = "machine.keelson.dev/v1alpha1", "backups.machine.keelson.dev", "shop"
 NEVER = "0 0 29 2 *"  # or at least not soon
 # Owners, modes, links, a hole, and a name that is a pattern.

@@ -3,7 +3,7 @@
  *
  *   POST nodemachines/NODE/ACTION?QUERY  -->  POST /repair/ACTION?QUERY on the kubelet's port
  *
- * docs/operate/repair.md lists the actions and their parameters. Without quorum, `reboot` and
+ * docs/operate/node-tools.md lists the actions and their parameters. Without quorum, `reboot` and
  * `shutdown` take the same route.
  */
 #ifndef PORT_REPAIR_H

@@ -304,7 +304,7 @@ def access_is_recovered_through_the_disk(c: Cluster) -> None:
     c.shell.env["ADDRESS"] = c.host(CONTROL).address
     c.shell.env["FINGERPRINT"] = c.sh(f"openssl x509 -in {data}/keys/ca.crt -noout -fingerprint -sha256").split("=")[1][:47]
     recover = 'keelson access recover --server "https://$ADDRESS:6443"'
-    c.shell.run(PAGE, "Recover with physical access", 0)
+    c.shell.run("docs/recover/locked-out.md", "Recover with physical access", 0)
     assert "has no recovery certificate" in c.refused(f"{recover} --yes")
     for name in ("recovery.key", "recovery.pub"):
         c.kill(CONTROL)
@@ -318,8 +318,8 @@ def access_is_recovered_through_the_disk(c: Cluster) -> None:
     c.sh(f"openssl req -new {NEW_KEY} -keyout other.key -subj /CN=x -out /dev/null")
     assert "for another key" in c.refused(f"{recover} --yes --key other.key")
     c.sh("keelson access recover --kubeconfig first.kubeconfig --out second.kubeconfig; kubectl --kubeconfig second.kubeconfig get nodes")
-    c.shell.run(PAGE, "Recover with physical access", 1)
-    c.shell.run(PAGE, "Recover with physical access", 2)
+    c.shell.run("docs/recover/locked-out.md", "Recover with physical access", 1)
+    c.shell.run("docs/recover/locked-out.md", "Recover with physical access", 2)
     c.shell.env["KUBECONFIG"] = str(c.file("dave.kubeconfig"))
     assert c.days_left("recovery.kubeconfig") == 30 and c.code("carol-2.pem") == 401
     until(lambda: c.listed("keelson:recovery:") == ["valid"], what="it is recorded")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""docs/operate/restore-objects.md on a node with local volumes: deleted objects and namespaces come back. Needs root."""
+"""docs/recover/deleted.md on a node with local volumes: deleted objects and namespaces come back. Needs root."""
 
 import os
 import pty
@@ -16,7 +16,7 @@ from control import Control, expect, run  # noqa: E402
 from pods import Object, pod, same  # noqa: E402
 from waiting import DEADLINE, retry, until  # noqa: E402
 
-PAGE = "docs/operate/restore-objects.md"
+PAGE = "docs/recover/deleted.md"
 PASSPHRASE = "a passphrase for tests"
 MACHINE, RBAC = "machine.keelson.dev/v1alpha1", "rbac.authorization.k8s.io/v1"
 SLEEP = "trap exit TERM; sleep 10000 & wait"

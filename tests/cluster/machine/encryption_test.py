@@ -21,7 +21,7 @@ from backup import Backup  # noqa: E402
 from control import expect  # noqa: E402
 from pods import same, thing, until  # noqa: E402
 
-PAGE, RESCUE_PAGE = "docs/security/encryption-at-rest.md", "docs/operate/rescue.md"
+PAGE, RESCUE_PAGE = "docs/security/encryption-at-rest.md", "docs/reference/rescue-port.md"
 MACHINE = "machine.keelson.dev/v1alpha1"
 SECRET, PASSPHRASE = "plum-jam-4711-2f9d61", "a passphrase of the canary"
 FIRST, SECOND = "the first recovery passphrase", "the second recovery passphrase"

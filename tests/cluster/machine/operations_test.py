@@ -16,8 +16,8 @@ from control import expect  # noqa: E402
 from pods import thing  # noqa: E402
 from waiting import until  # noqa: E402
 
-NODES, RECOVERY = "docs/install/nodes.md", "docs/operate/disaster-recovery.md"
-TROUBLE, QUORUM = "docs/operate/troubleshooting.md", "Recover from quorum loss"
+NODES, RECOVERY = "docs/install/nodes.md", "docs/recover/lost-nodes.md"
+TROUBLE, QUORUM = "docs/recover/troubleshooting.md", "Recover from quorum loss"
 
 
 def follow(h, page, heading, at="node2", which=None):
@@ -61,13 +61,13 @@ def up(h):
 
 def backup(h):
     h.api().patch("member", "node1", {"metadata": {"finalizers": ["example.com/hold"]}})  # must not outlive a restore
-    follow(h, "docs/operate/backup-restore.md", "Take a backup", "node3", 0)
+    follow(h, "docs/recover/backups.md", "Take a backup", "node3", 0)
     expect(os.path.getsize(h.shell.dir / "cluster.backup") > 10000, "no backup")
     h.api().patch("member", "node1", {"metadata": {"finalizers": None}})
 
 
 def looks(h):
-    follow(h, TROUBLE, "Full disk", "node1")
+    follow(h, "docs/recover/disks.md", "Delete completed pods", "node1")
     said = follow(h, TROUBLE, "Store quota exceeded", "node3")
     expect("apiserver_storage_objects{" in said, said)
     said = follow(h, "docs/security/encryption-at-rest.md", "Rotate the store key")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""docs/operate/repair.md on a control plane node and a worker on Linux hosts. tests/boot/repair_long.py has the appliance's
+"""docs/operate/node-tools.md on a control plane node and a worker on Linux hosts. tests/boot/repair_long.py has the appliance's
 hostPaths, quotas and full disk. Needs root."""
 
 import gzip
@@ -22,7 +22,7 @@ import pages  # noqa: E402
 from pods import boot, inside, pod, thing, wait_event, wait_ready  # noqa: E402
 from waiting import DEADLINE, until  # noqa: E402
 
-PAGE, MACHINES = "docs/operate/repair.md", "/apis/machine.keelson.dev/v1alpha1/nodemachines"
+PAGE, MACHINES = "docs/operate/node-tools.md", "/apis/machine.keelson.dev/v1alpha1/nodemachines"
 CONFIG = "api: {audit_policy: {rules: [{level: Metadata, resources: [{group: machine.keelson.dev}]}]}}\n"
 READING = ("diskusage", "listfiles", "readfiles", "listimages")
 ACTIONS = (*READING, "removefiles", "removeimage", "importvolume", "followlog", "pcap")
@@ -220,7 +220,7 @@ def a_running_pod_spoils_an_export_and_prevents_an_import(s: Site) -> None:
 
 def an_archive_keeps_everything(s: Site) -> None:
     s.exported = describe(s.volume)
-    assert "Warning" not in s.shell.run(PAGE, "Export and import a volume")
+    assert "Warning" not in s.shell.run("docs/storage/export.md", "Export and import")
     for root in s.volume, s.path_of("copy"):
         is_as_exported(s, root)
     assert s.path_of("copy").is_relative_to(s.host("node1").data) and os.listdir(s.volume.parent) == [s.volume.name]
@@ -329,7 +329,7 @@ def ordinary_archives_are_imported(s: Site) -> None:
         os.lchown(path, 70, 71)
         os.utime(path, (1e9, 1e9), follow_symlinks=False)
     s.shell.env["DIR"] = str(source)
-    s.shell.run("docs/reference/k3s.md", "Copy a volume")
+    s.shell.run("docs/start/k3s.md", "Copy a volume")
     target = s.path_of("uploads")
     assert describe(target) == describe(source)
 

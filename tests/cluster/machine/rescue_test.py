@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The rescue port of nodes that cannot join or have lost quorum, with the commands of docs/operate/rescue.md. Needs root."""
+"""The rescue port of nodes that cannot join or have lost quorum, with the commands of docs/reference/rescue-port.md. Needs root."""
 
 import json
 import re
@@ -14,7 +14,7 @@ import hosts  # noqa: E402
 import pages  # noqa: E402
 from waiting import DEADLINE, until  # noqa: E402
 
-PAGE, WORKER = "docs/operate/rescue.md", "node3"
+PAGE, GUIDE, WORKER = "docs/reference/rescue-port.md", "docs/recover/no-start.md", "node3"
 WRONG_TOKEN = "wrong0.0123456789abcdef"
 OPENSSL_CA = "[ca]\ndefault_ca=a\n[a]\ndatabase=index\nserial=serial\nnew_certs_dir=.\ndefault_md=sha256\npolicy=p\n" \
              "unique_subject=no\nx509_extensions=x\n[p]\nCN=supplied\nO=supplied\n[x]\nextendedKeyUsage=clientAuth\n"
@@ -146,7 +146,7 @@ def the_command_discards_it_too_but_only_when_confirmed(c: Cluster) -> None:
     def revert() -> str:
         command = f"{c.binary} rescue revert {c.host(WORKER).address}"
         assert "add --yes" in c.sh(f"{command} 2>&1 </dev/null || true") and any(Path(c.host(WORKER).data, "configuration").iterdir())
-        return c.sh(f"{command} --yes")
+        return c.shell.run(GUIDE, "Correct the configuration", 1)
     until(lambda: not c.api().list("nodeconfigurations"), what="the last one is gone")
     discards(c, revert)
 
@@ -189,9 +189,9 @@ def a_node_without_quorum_serves_its_log_and_takes_a_configuration(c: Cluster) -
     c.kill("node1")
     until(lambda: c.api("node2").request("GET", "/readyz")[0] != 200, what="quorum is lost")
     c.connect("node2")
-    assert " control: " in c.shell.run(PAGE, "3. Read the log")
+    assert " control: " in c.shell.run(GUIDE, "Read the log")
     (c.shell.dir / "keelson.yaml").write_text(Path(c.host("node2").config).read_text() + "pods: {max_pods: 55}\n")
-    c.shell.run(PAGE, "4. Replace keelson.yaml")
+    c.shell.run(GUIDE, "Correct the configuration", 0)
     c.start("node1")
     until(lambda: c.max_pods("node2") == "55", what="it is applied")
     c.shell.check_all_run(pages.RESCUE)

@@ -131,7 +131,7 @@ def is_undeleted_and_purged(c):
     c.stop_node()
     c.start()
     retry(lambda: shell.script(f"keelson files copy {node} {kept}.json - >/dev/null"))
-    shell.run(page, "Undelete a volume")
+    shell.run("docs/recover/deleted.md", "Undelete a volume")
     pod(c, "back", "data", "grep kept /data/file")
     spec = c.json("pvc", "data")["spec"]
     expect((spec["volumeName"], spec["storageClassName"], spec["resources"]["requests"]) == (first, "local", {"storage": "200Mi"}), spec)

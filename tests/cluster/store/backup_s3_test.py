@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # binary: shipped
 # timeout: 600
-"""Backups in a bucket: with a mock, then with SeaweedFS, and docs/operate/backup-s3.md."""
+"""Backups in a bucket: with a mock, then with SeaweedFS, and docs/recover/backups.md."""
 
 import base64
 import http.server
@@ -25,7 +25,7 @@ from pods import Object, apply, get, kubectl, same, thing, until, wait_event  # 
 from s3 import Mock  # noqa: E402
 from steps import Skip  # noqa: E402
 
-PAGE = "docs/operate/backup-s3.md"
+PAGE = "docs/recover/backups.md"
 VERSION, BACKUPS = "machine.keelson.dev/v1alpha1", "backups.machine.keelson.dev"
 PROXY_PORT = 3128
 CONFIG = f"backup: {{passphrase: twelve letters or more}}\noutbound: {{https_proxy: 'http://{s3.OUTSIDE}:{PROXY_PORT}'}}\n"
@@ -163,8 +163,8 @@ def the_guide_uploads_and_downloads(h: hosts.Hosts) -> None:
     shell.env.update(KUBECONFIG=h.kubeconfig("node1"), S3_ENDPOINT=world["endpoint"], S3_BUCKET="backups",
                      AWS_ACCESS_KEY_ID=s3.KEY_ID, AWS_SECRET_ACCESS_KEY=s3.SECRET_KEY)
     shutil.copy(h.host("node1").config, shell.dir)
-    shell.run(PAGE, "Schedule uploads")
-    shell.run(PAGE, "Restore from the bucket")
+    shell.run(PAGE, "Upload backups to S3")
+    shell.run(PAGE, "Download a backup from S3")
     shell.check_all_run("tests/cluster/store/backup_s3_test.py")
     expect((shell.dir / "cluster.backup").read_bytes() == next(pathlib.Path(h.host("node1").data, "store/backups").glob("first-*")).read_bytes(),
            "the content")

@@ -20,7 +20,7 @@ from control import Control, expect  # noqa: E402
 from pods import Object, inside, pod, same, thing  # noqa: E402
 from waiting import NOT_YET, retry, until  # noqa: E402
 
-PAGE = "docs/operate/backup-restore.md"
+PAGE, NO_START = "docs/recover/deleted.md", "docs/recover/no-start.md"
 CONFIG = "backup: {passphrase: a passphrase for tests}\n"
 MACHINE = "machine.keelson.dev/v1alpha1"
 SLEEP = "trap exit TERM; sleep 10000 & wait"
@@ -294,7 +294,7 @@ def the_only_member_is_restored_through_its_rescue_port(h: Site) -> None:
     lost = ",".join(f"{h.host(name).address}:{hosts.PEER_PORT}" for name in ("node2", "node3"))
     retry(lambda: h.api().text(f"/apis/{MACHINE}/members/node1/recover?lost={lost}", "POST"))
     until(lambda: [m["metadata"]["name"] for m in h.api().list("members")] == ["node1"])
-    output = h.shell.run(PAGE, "Without the API")
+    output = h.shell.run(NO_START, "Restore a corrupt store")
     has(output, f"volume {h.later_volume} (default/later): not in the backup")
     same(mark(h), "backup")
     same([m["metadata"]["name"] for m in h.api().list("members")], ["node1"])
@@ -312,7 +312,7 @@ def a_corrupt_store_is_restored(h: Site) -> None:
     with incidents.allowed("control ended with status 1: .*snap-"):
         h.start("node1", wait=False)
         until(lambda: "control ended with status 1" in h.log("node1"))
-        output = h.shell.run(PAGE, "Without the API")
+        output = h.shell.run(NO_START, "Restore a corrupt store")
     expect("To undo" not in output, "there is no state to go back to")
     has(output, "repeat those revocations")
     same(mark(h), "backup")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A follower that receives a snapshot restarts, which is no failure: docs/operate/troubleshooting.md."""
+"""A follower that receives a snapshot restarts, which is no failure: docs/recover/troubleshooting.md."""
 import base64
 import random
 import subprocess

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # binary: shipped
-"""docs/storage/volume-backups.md with SeaweedFS and a worker; then faults, with a directory as the target; then a lost cluster."""
+"""docs/recover/volume-backups.md with SeaweedFS and a worker; then faults, with a directory as the target; then a lost cluster."""
 
 import os
 import shutil
@@ -19,6 +19,7 @@ from pods import same, thing  # noqa: E402
 from volume_backups import BACKUPS, FILL, LIST, NAMESPACE, NEVER, PAGE, VERSION, shop_of  # noqa: E402
 from waiting import retry, until  # noqa: E402
 
+DELETED = "docs/recover/deleted.md"
 TARGET = Path("/mnt")  # in this test's mount namespace
 CONFIG = "backup: {passphrase: twelve letters or more}\n"
 AUDIT = "api: {audit_policy: {rules: [{level: RequestResponse, verbs: [get], resources: [{group: machine.keelson.dev}]}]}}\n"
@@ -64,9 +65,9 @@ def the_guide_restores_a_volume_and_a_namespace(h: hosts.Hosts) -> None:
     shop = shop_of(h)
     before = shop.run("app", f"rm -r /v/a && {LIST}")
     shop.stop("app")
-    same(world["shell"].run(PAGE, "Restore a volume", 0).split()[-3:], ["node2", "this", "complete"])
+    same(world["shell"].run(DELETED, "Restore a volume", 0).split()[-3:], ["node2", "this", "complete"])
     for block, files in (1, world["files"]), (2, before):
-        world["shell"].run(PAGE, "Restore a volume", block)
+        world["shell"].run(DELETED, "Restore a volume", block)
         shop.start("app", "data", node="node2")
         same(shop.run("app", LIST), files)
         shop.stop("app")
@@ -75,7 +76,7 @@ def the_guide_restores_a_volume_and_a_namespace(h: hosts.Hosts) -> None:
     for claim in "data", "log":
         retry(lambda: shop.keelson("volume", "purge", claim, "--namespace", NAMESPACE, "--yes"))
     until(lambda: str(h.api().get("node", "node2")["metadata"]["annotations"]), lambda text: "pvc-" not in text)
-    world["shell"].run(PAGE, "Restore a namespace with its data")
+    world["shell"].run(DELETED, "With its data")
     shop.wait_ready("app")
     same((shop.run("app", LIST), shop.run("app", "cat /w/log")), (world["files"], "line\n"))
 
@@ -188,7 +189,8 @@ def a_restored_cluster_gets_its_data_and_prunes_only_its_own(h: hosts.Hosts) -> 
     shop.start("reader", "copy", wait=False)
     shop.trigger("daily")
     print("#", shop.reaches("daily", "copy", "Failed")["message"])  # what is lost later does not come back by itself
-    shell.run(PAGE, "Restore after losing a disk")
+    shell.run("docs/recover/disks.md", "Restore after losing a disk")
+    shell.run("docs/reference/volume-backups.md", "Restores of all volumes")
     shell.check_all_run("tests/cluster/store/volume_backup_long.py")
     same(retry(lambda: shop.run("reader", LIST)), files)
     shop.back_up("daily", "copy")

@@ -1,5 +1,5 @@
 /*
- * The procedures of docs/operate/backup-restore.md and restore-objects.md.
+ * The procedures of docs/recover: backups.md, deleted.md and lost-cluster.md.
  *
  * Invariant: a backup has the state of the time at which it was taken, and each member serves the
  * same bytes for it for ever.

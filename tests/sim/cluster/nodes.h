@@ -1,5 +1,5 @@
 /*
- * The procedures of docs/install/nodes.md, and of disaster-recovery.md, address-changes.md,
+ * The procedures of docs/install/nodes.md, and of lost-nodes.md, address-changes.md,
  * machines.md and upgrade.md in docs/operate. Each draws a machine on which no other operation
  * works. The members are changed by one procedure at a time, as the manual requires.
  */
