@@ -46,11 +46,14 @@ def members(output: str, role: str) -> list[str]:
 
 def three_nodes_form_a_cluster(site: Site) -> None:
     site.lay_network()
-    site.shell.run(HA, "1. Create the configuration")
-    site.shell.run(HA, "2. Install the nodes")
-    for name in ("node3", "node2", "node1"):
+    site.shell.run(HA, "1. Choose the settings")
+    site.shell.run(HA, "2. Install the first node", 0)
+    site.flash("node1", "cluster/node1.img")
+    site.shell.run(HA, "2. Install the first node", 1)
+    site.shell.run(HA, "3. Add the other two", 0)
+    for name in ("node3", "node2"):
         site.flash(name, f"cluster/{name}.img")
-    output = site.shell.run(HA, "3. Let the other nodes join").rpartition("NAME")[2]
+    output = site.shell.run(HA, "3. Add the other two", 1).rpartition("NAME")[2]
     assert len(members(output, "Leader")) == 1 and len(members(output, "Voter")) == 2, output
 
 
