@@ -14,6 +14,7 @@ struct power {
     struct machine_agent *agent;
     struct reset reset;
     struct suspend suspend;
+    int64_t started_ms;
     bool terminating; /* the pods, for this request or one that it has replaced */
     bool upgrading;   /* the release part reboots once the pods have terminated */
     /* Of the request that was seen last: */
@@ -156,9 +157,12 @@ static bool is_late(const struct power *p, const struct json *request)
     const int64_t ttl_ms = p->terminating ? POWER_REQUEST_TTL_MS : machine_power_ttl_ms(request);
     if (p->suspend.deadline_ms)
         return false;
-    if (p->accepting || !machine_power_deadline_s(request))
+    if (p->accepting || (p->terminating && !machine_power_deadline_s(request)))
         return loop_now_ms(loop) - p->seen_ms > ttl_ms;
-    /* An earlier process has accepted it, and ended before it began. */
+    /* An earlier process has accepted it, and ended before the machine went down. This one may have
+     * waited for the API since. */
+    if (!machine_power_deadline_s(request))
+        return loop_now_ms(loop) - p->started_ms > ttl_ms;
     return loop_realtime_ns(loop) / 1000000 - time_text_ms(json_path_str(request, "time"), 0) >
            1000 * machine_power_deadline_s(request);
 }
@@ -263,6 +267,7 @@ static int start(struct machine_agent *agent, void **ret_self)
     if (!p)
         return -E_NOMEM;
     p->agent = agent;
+    p->started_ms = loop_now_ms(options_of(p)->loop);
     reset_init(&p->reset, agent);
     suspend_init(&p->suspend, agent);
     *ret_self = p;

@@ -147,6 +147,25 @@ static void a_shutdown_expires_if_its_acceptance_is_seen_late(void **state)
     }
 }
 
+static void a_new_process_resumes_a_shutdown_unless_it_sees_it_late(void **state)
+{
+    (void)state;
+    request("Shutdown", "");
+    accept_request();
+    start_in("first");
+    for (int i = 0; i < 3; i++) {
+        script_turn(&fake.script, POWER_SHUTDOWN_TTL_MS - 1000);
+        observe();
+        assert_true(terminating);
+        assert_string_equal(phase(), "InProgress");
+    }
+    start_in("first");
+    script_turn(&fake.script, POWER_SHUTDOWN_TTL_MS + 1000);
+    observe();
+    assert_string_equal(phase(), "Expired");
+    assert_false(terminating);
+}
+
 static void no_stored_state_makes_a_later_boot_act(void **state)
 {
     static const char *const actions[] = {"Reboot", "Shutdown", "Reset"};
@@ -330,6 +349,7 @@ int main(void)
         TEST(a_reboot_happens_once_and_only_after_it_is_stored),
         TEST(a_reboot_hurries_an_upgrade_and_replaces_only_one_that_stalls),
         TEST(a_shutdown_expires_if_its_acceptance_is_seen_late),
+        TEST(a_new_process_resumes_a_shutdown_unless_it_sees_it_late),
         TEST(no_stored_state_makes_a_later_boot_act),
         TEST(a_request_that_the_api_has_expired_is_dropped),
         TEST(an_acceptance_that_arrives_late_is_dropped),
