@@ -171,21 +171,6 @@ static int read_manifest(const struct slots_release *r, struct buf *text,
                : err_set(err, E_INVALID, "the image contains version %s instead", m->version);
 }
 
-static int check_space(const struct slots *s, uint64_t system_bytes, struct err *err)
-{
-    uint64_t bytes;
-    const int rc = s->system->ops->free_bytes(s->system->ctx, &bytes);
-    if (rc < 0)
-        return err_set(err, -rc, "cannot measure the state partition: %s", err_text(rc));
-    if (system_bytes + STATE_RESERVE_BYTES > bytes)
-        return err_set(err, E_NO_SPACE,
-                       "it needs %llu MiB on the state partition, which has %llu MiB free: remove "
-                       "unused images or volumes",
-                       (unsigned long long)(system_bytes + STATE_RESERVE_BYTES) >> 20,
-                       (unsigned long long)bytes >> 20);
-    return 0;
-}
-
 static int add_name(void *names, const char *name)
 {
     buf_printf(names, "%s/", name);
@@ -203,7 +188,21 @@ static bool is_obsolete(const struct slots *s, struct str name, const char *new_
                                             release_version_parse(stem, &version, NULL) == 0);
 }
 
-static int remove_obsolete(const struct slots *s, const char *new_system_name, struct err *err)
+static int add_size(const struct disk *dir, const char *name, uint64_t *sum_bytes)
+{
+    struct disk_file *file;
+    uint64_t bytes = 0;
+    int rc = dir->ops->open(dir->ctx, name, false, &file);
+    if (rc < 0)
+        return rc;
+    rc = dir->ops->size(dir->ctx, file, &bytes);
+    dir->ops->close(dir->ctx, file);
+    *sum_bytes += bytes;
+    return rc;
+}
+
+/* Adds the sizes of the obsolete files to *sum_bytes, or removes them if that is NULL. */
+static int visit_obsolete(const struct slots *s, const char *new_system_name, uint64_t *sum_bytes)
 {
     CLEANUP_BUF struct buf names;
     buf_init(&names, LISTING_BYTES);
@@ -212,9 +211,36 @@ static int remove_obsolete(const struct slots *s, const char *new_system_name, s
         if (!is_obsolete(s, name, new_system_name))
             continue;
         const char *file = arena_strndup(s->arena, name.p, name.n);
-        rc = file ? s->system->ops->unlink(s->system->ctx, file) : -E_NOMEM;
+        if (!file)
+            return -E_NOMEM;
+        rc = sum_bytes ? add_size(s->system, file, sum_bytes)
+                       : s->system->ops->unlink(s->system->ctx, file);
     }
+    return rc;
+}
+
+static int remove_obsolete(const struct slots *s, const char *new_system_name, struct err *err)
+{
+    const int rc = visit_obsolete(s, new_system_name, NULL);
     return rc < 0 ? err_set(err, -rc, "cannot remove the previous release: %s", err_text(rc)) : 0;
+}
+
+/* The previous release is removed before the new one is written. */
+static int check_space(const struct slots *s, const char *new_system_name, uint64_t system_bytes,
+                       struct err *err)
+{
+    uint64_t free_bytes, obsolete_bytes = 0;
+    int rc = s->system->ops->free_bytes(s->system->ctx, &free_bytes);
+    if (rc < 0 || (rc = visit_obsolete(s, new_system_name, &obsolete_bytes)) < 0)
+        return err_set(err, -rc, "cannot measure the state partition: %s", err_text(rc));
+    const uint64_t needed_bytes = system_bytes + STATE_RESERVE_BYTES;
+    if (needed_bytes > obsolete_bytes && needed_bytes - obsolete_bytes > free_bytes)
+        return err_set(err, E_NO_SPACE,
+                       "it needs %llu MiB on the state partition, which has %llu MiB free: remove "
+                       "unused images or volumes",
+                       (unsigned long long)(needed_bytes - obsolete_bytes) >> 20,
+                       (unsigned long long)free_bytes >> 20);
+    return 0;
 }
 
 /* The kernel image is held in memory, so the bytes that are written are those that were hashed. */
@@ -228,7 +254,7 @@ static int install(struct slots *s, const struct slots_release *r, const struct 
     size_t tail_bytes = 0;
     int rc = slot_plan(s, s->other, m->kernel.size_bytes, &tail_bytes, err);
     if (rc < 0 || (rc = check_not_missed(s, m, err)) < 0 ||
-        (rc = check_space(s, present ? 0 : m->system.size_bytes, err)) < 0 ||
+        (rc = check_space(s, m->system_name, present ? 0 : m->system.size_bytes, err)) < 0 ||
         (rc = check_file(r->files, RELEASE_SYSTEM_FILE, &m->system, err)) < 0 ||
         (rc = record_running(s, err)) < 0 ||
         (rc = slots_file_read(r->files, RELEASE_KERNEL_FILE, &kernel, err)) < 0)

@@ -250,6 +250,24 @@ static void unsuitable_releases_are_refused_before_any_write(void **state)
     machine_done(&m);
 }
 
+static void the_previous_release_counts_as_free_space(void **state)
+{
+    enum { RESERVE_BYTES = 32 << 20 };
+    struct machine m;
+    struct test_release r;
+    (void)state;
+    machine_init(&m, 1);
+    change(&m, &history[0], 0, 0);
+    test_release_init(&r, "0.2.2");
+    const uint64_t half_image_bytes = r.manifest.system.size_bytes / 2;
+    sim_disk_capacity(m.sim, sim_disk_used(m.sim) + RESERVE_BYTES - half_image_bytes);
+    assert_refused(&m, &r, "on the state partition");
+    sim_disk_capacity(m.sim, sim_disk_used(m.sim) + RESERVE_BYTES + half_image_bytes);
+    assert_int_equal(stage(&m, &r, NULL), 0);
+    test_release_done(&r);
+    machine_done(&m);
+}
+
 static void find_panic(int64_t since_s, struct buf *out)
 {
     (void)since_s;
@@ -511,6 +529,7 @@ int main(void)
         cmocka_unit_test(the_node_counts_the_boot_if_the_firmware_cannot),
         cmocka_unit_test(altered_releases_are_refused_before_any_write),
         cmocka_unit_test(unsuitable_releases_are_refused_before_any_write),
+        cmocka_unit_test(the_previous_release_counts_as_free_space),
         cmocka_unit_test(missing_modules_are_named),
         cmocka_unit_test(a_kernel_that_the_firmware_would_refuse_is_never_armed),
         cmocka_unit_test(a_split_image_is_verified_for_a_rollback),
