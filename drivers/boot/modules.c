@@ -174,11 +174,11 @@ int modules_create_static_nodes(struct err *err)
     return rc;
 }
 
-static bool is_in_use(struct arena *a, const char *name)
+static bool is_in_use(struct arena *a, const char *root, const char *name)
 {
-    const char *dir = arena_printf(a, "/sys/module/%s", name);
-    const char *holders = arena_printf(a, "/sys/module/%s/holders/*", name);
-    const char *devices = arena_printf(a, "/sys/module/%s/drivers/*/*/driver", name);
+    const char *dir = arena_printf(a, "%s/sys/module/%s", root, name);
+    const char *holders = arena_printf(a, "%s/sys/module/%s/holders/*", root, name);
+    const char *devices = arena_printf(a, "%s/sys/module/%s/drivers/*/*/driver", root, name);
     int64_t users;
     if (!dir || !holders || !devices ||
         str_to_i64(str_of(sysfs_text(a, dir, "refcnt")), &users) < 0)
@@ -188,23 +188,27 @@ static bool is_in_use(struct arena *a, const char *name)
     return users > 0 || *sysfs_list(a, devices);
 }
 
-/* These bind to the chipset by themselves, and only report errors. */
+/* These bind to the chipset by themselves, and only report errors. The EDAC drivers for Xeons
+ * bring the last two along. */
 static bool is_monitor(const char *name)
 {
-    return str_ends(str_of(name), STR("_edac")) || cstr_eq(name, "nfit");
+    return str_ends(str_of(name), STR("_edac")) || cstr_eq(name, "nfit") ||
+           cstr_eq(name, "libnvdimm");
 }
 
-void modules_list_in_use(struct buf *out)
+void modules_list_in_use(const char *root, struct buf *out)
 {
-    static const char *const patterns[] = {"/lib/modules/*/*.ko*", "/lib/modules/*/updates/*.ko*"};
+    static const char *const patterns[] = {"lib/modules/*/*.ko*", "lib/modules/*/updates/*.ko*"};
     CLEANUP_ARENA struct arena a;
     char name[MODULE_NAME_BYTES];
     arena_init(&a, ARENA_BYTES);
     for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++)
-        for (const char *const *path = sysfs_list(&a, patterns[i]); *path; path++) {
+        for (const char *const *path =
+                 sysfs_list(&a, arena_printf(&a, "%s/%s", root, patterns[i]) ?: "");
+             *path; path++) {
             const char *file = sysfs_name(*path);
             if (module_name(str_make(file, strcspn(file, ".")), name) && !is_monitor(name) &&
-                is_in_use(&a, name))
+                is_in_use(&a, root, name))
                 buf_printf(out, " %s", name);
         }
 }

@@ -24,7 +24,7 @@ void modules_forget_tried(void);
 /* Creates the device nodes, such as /dev/net/tun, whose first use loads their module. */
 int modules_create_static_nodes(struct err *err) MUST_CHECK;
 /* Appends a space and the name of each module of the image that drives a device, or has another
- * user than a module. */
-void modules_list_in_use(struct buf *out);
+ * user than a module. root: what precedes /sys and /lib. */
+void modules_list_in_use(const char *root, struct buf *out);
 
 #endif

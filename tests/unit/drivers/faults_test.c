@@ -9,6 +9,7 @@
 
 #include "../../lib/tree.h"
 
+#include "drivers/boot/modules.h"
 #include "drivers/boot/shutdown_record.h"
 #include "drivers/boot/unbound_devices.h"
 #include "drivers/host/faults.h"
@@ -553,6 +554,22 @@ static void a_nic_that_needs_a_newer_kernel_gets_that_advice(void **state)
                              "chip XID 689): read the kernel's log");
 }
 
+/* Release 0.4.0 lacks them, and a node refuses a release that lacks a module in use. */
+static void drivers_that_only_report_errors_are_not_in_use(void **state)
+{
+    static const char *const bound[] = {"ie31200_edac", "igc", "libnvdimm", "nfit"};
+    CLEANUP_BUF struct buf names;
+    (void)state;
+    buf_init(&names, 4096);
+    for (size_t i = 0; i < sizeof bound / sizeof bound[0]; i++) {
+        put("lib/modules/6.12", arena_printf(&arena, "%s.ko.xz", bound[i]), "");
+        put(arena_printf(&arena, "sys/module/%s", bound[i]), "refcnt", "0\n");
+        put(arena_printf(&arena, "sys/module/%s/drivers/bus:x/device", bound[i]), "driver", "");
+    }
+    modules_list_in_use(root, &names);
+    assert_string_equal(buf_cstr(&names), " igc");
+}
+
 static void a_panic_stays_the_same_when_its_dump_is_moved(void **state)
 {
     static const char dump[] =
@@ -631,6 +648,7 @@ int main(void)
         TEST(a_boot_without_a_shutdown_is_reported_with_its_cause),
         TEST(a_missing_driver_is_told_from_one_that_refuses),
         TEST(a_nic_that_needs_a_newer_kernel_gets_that_advice),
+        TEST(drivers_that_only_report_errors_are_not_in_use),
         TEST(emmc_wear_rises_in_steps),
         TEST(a_disk_that_does_not_respond_is_named_and_hides_no_other),
         TEST(only_failed_reads_and_writes_of_local_disks_count),

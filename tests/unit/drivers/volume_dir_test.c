@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "drivers/volume/ownership.h"
 #include "engine_fixture.h"
 #include "lib/base/field.h"
 #include "lib/port/file.h"
@@ -148,6 +149,19 @@ static void a_group_gets_the_volume(void **state)
     assert_int_equal(act(f, VOLUME_DIR_UNMOUNT, TARGET), 0);
 }
 
+static void a_read_only_file_system_is_not_walked_for_a_group(void **state)
+{
+    struct fixture *f = *state;
+    uint64_t visited = 0;
+    publish(f);
+    assert_int_equal(mount(NULL, TARGET, NULL, MS_REMOUNT | MS_RDONLY, NULL), 0);
+    const int fd = open(TARGET, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    assert_int_equal(ownership_apply(fd, &(struct ownership){.group = 7, .progress = &visited}), 0);
+    assert_int_equal(visited, 0);
+    close(fd);
+    assert_int_equal(act(f, VOLUME_DIR_UNMOUNT, TARGET), 0);
+}
+
 static void bad_paths_and_options_are_refused(void **state)
 {
     static const char *const paths[] = {"",          "pods",    "pods/",   "/pods/a",
@@ -171,6 +185,7 @@ int main(void)
         TEST(directories_that_drivers_mount_stay),
         TEST(a_listing_has_records_and_mount_points),
         TEST(a_group_gets_the_volume),
+        TEST(a_read_only_file_system_is_not_walked_for_a_group),
         TEST(bad_paths_and_options_are_refused),
     };
     if (needs_skip("volume_dir_test", NEED_CONTAINERS))

@@ -152,7 +152,7 @@ static struct str needed_modules(const struct operation_call *call)
     buf_init(&names, RELEASE_MANIFEST_MAX_BYTES);
     if (json_path_bool(call->arguments, "allowModuleLoss", false))
         return STR("");
-    modules_list_in_use(&names);
+    modules_list_in_use("", &names);
     if (json_parse(call->arena, str_of(call->settings), NULL, &settings, NULL) == 0)
         for (const struct json *m = json_first(json_path(settings, "kernel.modules")); m;
              m = m->next)
