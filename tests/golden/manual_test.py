@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""The manual against the program. docs/reference/configuration.md names every key that keelson.yaml may have, cli.md every flag, and no
-other, and what it shows as an example is taken. Its tables of keys are made of `keelson config keys`: --write renews
-them. A key stands in the first section whose example has its first word."""
+"""The manual against the program. docs/reference/configuration.md names every key that keelson.yaml may have, and no
+other, and what it shows as an example is taken. Its tables of keys are made of `keelson config keys`, and the commands in
+cli.md of `keelson help --all`: --write renews them. A key stands in the first section whose example has its first word."""
 
 import os
 import re
@@ -9,16 +9,19 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from pathlib import Path
 
 import yaml
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
+import command_help  # noqa: E402
 import empty_image  # noqa: E402
 import steps  # noqa: E402
 from control import KEELSON, expect  # noqa: E402
 
 os.environ["PATH"] += ":/usr/sbin:/sbin"
+CLI = Path(TOP, "docs/reference/cli.md")
 
 
 class World:
@@ -92,12 +95,47 @@ def every_example_is_taken(w):
         expect(not w.complaint(example), f"{w.complaint(example)} in\n{example}")
 
 
-def every_flag_is_described(w):
-    text = subprocess.run([KEELSON, "help"], capture_output=True, text=True, check=True).stdout
-    known = set(re.findall(r"^ +(--[a-z-]+) ", text, re.M))
-    with open(os.path.join(TOP, "docs", "reference", "cli.md"), encoding="utf-8") as f:
-        described = set(re.findall(r"^\| `(--[a-z-]+)[ `]", f.read(), re.M))
-    expect(described == known, f"not in the page: {sorted(known - described)}; not in the program: {sorted(described - known)}")
+def markdown(text):
+    """Sets flags, placeholders, keys, paths and addresses as code."""
+    code = r"--[a-z][a-z-]+|\[HOST-PORT:\S+\]|HOST\[:PORT\]|(?:\$|~?/|\w[\w-]*[./_:](?=\w))[\w./:-]*\w|\b(?:FILE|DIR|DISK|NODE|CLAIM|NAME|PATH|PLACE|RELEASE|RESOURCE|ADDRESS)\b"
+    return re.sub(rf"(?<![\w.-])(?!\d\.\d\.\d\b(?!\.))({code})", r"`\1`", text).replace("|", "\\|")
+
+
+def link(page):
+    """Named by the heading that it leads to."""
+    path, _, anchor = page.partition("#")
+    titles = re.findall(r"^#+ (.*)", Path(TOP, path).read_text(), re.M)
+    found = [t for t in titles if not anchor or re.sub(r"[^\w -]", "", t).lower().replace(" ", "-") == anchor]
+    expect(found, f"there is no {page}")
+    return f"[{found[0]}]({os.path.relpath(page, 'docs/reference')})"
+
+
+def command_section(c):
+    flags = [f"| `{' '.join(filter(None, (f.letter and f.letter + ',', f.name, f.value)))}` | {markdown(f.text)} |" for f in c.flags]
+    flags = [re.sub(r"`[^`]*\|[^`]*`", lambda m: m[0].replace("|", "` or `"), row, count=1) if "|" in f.value else row for f, row in zip(c.flags, flags)]
+    parts = ["#" * (1 + len(c.words)) + f" keelson {c.name}", markdown(" ".join([c.summary + ".", *c.paragraphs[:1]])), *map(markdown, c.paragraphs[1:]),
+             c.examples and "\n".join(["```text", *c.usage, *(["", *c.examples] if c.examples != c.usage else []), "```"]),
+             flags and "\n".join(["| Flag | Description |", "| --- | --- |", *flags]),
+             c.manual and f"See {', '.join(map(link, c.manual))}."]
+    return "\n\n".join(filter(None, parts)) + "\n"
+
+
+def with_commands(page):
+    return "\n".join([page[:page.index("\n## keelson ")], *map(command_section, command_help.read())])
+
+
+def every_command_is_described(w):
+    expect(CLI.read_text() == with_commands(CLI.read_text()), "cli.md is not the program's: run tests/golden/manual_test.py --write")
+
+
+def the_man_page_has_every_command(w):
+    source = subprocess.check_output([f"{TOP}/image/package/manpage", KEELSON, "/usr", "/etc"], text=True)
+    p = subprocess.run(["groff", "-man", "-ww", "-Tascii", "-P-cbou", "-rLL=1000n"], input=source, capture_output=True, text=True, check=True)
+    expect(not p.stderr, p.stderr)
+    sections = {s.split("\n")[0]: " ".join(s.split()) for s in re.split(r"^   keelson ", p.stdout, flags=re.M)}
+    for c in command_help.read():
+        for text in (c.summary, *c.paragraphs, *c.usage, *c.examples, *(f"{f.name} {f.value} {f.text}" for f in c.flags)):
+            expect(" ".join(text.split()) in sections[c.name], f"{c.name} lacks: {text}")
 
 
 def every_role_is_described(w):
@@ -115,6 +153,8 @@ if __name__ == "__main__":
             world.page = with_tables(world.page)
             with open(os.path.join(TOP, "docs", "reference", "configuration.md"), "w", encoding="utf-8") as out:
                 out.write(world.page)
-        sys.exit(steps.run([every_key_is_described, every_example_is_taken, every_flag_is_described, every_role_is_described], world))
+            CLI.write_text(with_commands(CLI.read_text()))
+        sys.exit(steps.run([every_key_is_described, every_example_is_taken, every_command_is_described, the_man_page_has_every_command,
+                            every_role_is_described], world))
     finally:
         shutil.rmtree(world.dir)

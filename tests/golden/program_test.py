@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
-"""The program's command line: help that is the same by every way, and keelson.yaml in a disk image, as mtools
-and fsck.fat see it."""
+"""The program's commands for keelson.yaml in a disk image, as mtools and fsck.fat see it."""
 
 import fcntl
 import json
@@ -27,20 +26,6 @@ def keelson(*words, status=0, cwd=None):
     p = subprocess.run([KEELSON, *words], capture_output=True, text=True, cwd=cwd, stdin=subprocess.DEVNULL)
     expect(p.returncode == status, f"{words}: status {p.returncode}: {p.stdout}{p.stderr}")
     return p.stdout if status == 0 else p.stderr
-
-
-def help_is_one(c):
-    whole = keelson("help")
-    expect(keelson("--help") == whole and keelson("-h") == whole, "--help differs from help")
-    commands = re.findall(r"^keelson ([a-z-]+)(?: ([a-z][a-z-]*)\b)?", whole, re.M)
-    expect(len(commands) >= 6, f"{commands}")
-    for words in [[w for w in c if w] for c in commands]:
-        text = keelson("help", *words)
-        expect(text in whole and text.startswith("keelson " + " ".join(words)), f"help {words}: {text}")
-        expect(keelson(*words, "--help") == text and keelson(*words, "-h") == text, f"{words} --help differs")
-        expect(keelson("help", words[0]) == keelson(words[0], "--help"), f"{words[0]} --help differs")
-    expect("new put" in keelson("config", status=2), "config alone does not say what comes behind it")
-    expect("'nonsense'" in keelson("help", "nonsense", status=2), "help of an unknown word")
 
 
 def in_image(c, name="keelson.yaml"):
@@ -249,7 +234,7 @@ def each_process_has_its_own_hash_key(c):
     offset = int(re.search(r"^(\w+) b process_key$", symbols, re.M)[1], 16)
 
     def key():
-        with subprocess.Popen([os.path.join(cluster.BUILD, "keelson"), "help"], stdout=subprocess.PIPE, bufsize=0, pipesize=4096) as p:
+        with subprocess.Popen([os.path.join(cluster.BUILD, "keelson"), "help", "--all"], stdout=subprocess.PIPE, bufsize=0, pipesize=4096) as p:
             p.stdout.read(1)  # it has started, and waits for the full pipe
             base = int(re.search(r"^(\w+)-.*/keelson$", Path(f"/proc/{p.pid}/maps").read_text(), re.M)[1], 16)
             with open(f"/proc/{p.pid}/mem", "rb") as memory:
@@ -267,7 +252,7 @@ class World:
 if __name__ == "__main__":
     world = World()
     try:
-        sys.exit(steps.run([help_is_one, new_goes_into_an_image, defaults_lose_nothing, put_keeps_the_identity,
+        sys.exit(steps.run([new_goes_into_an_image, defaults_lose_nothing, put_keeps_the_identity,
                             a_ca_that_leaves_the_image_is_saved, put_checks_first, what_is_no_image_is_refused,
                             a_first_configuration_renews_the_guids, new_saves_what_it_replaces, a_locked_image_is_refused,
                             restore_refuses_a_state_partition_that_was_mounted, validate_explains_an_installer,

@@ -15,6 +15,7 @@ from pathlib import Path
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
 import cluster  # noqa: E402
+import command_help  # noqa: E402
 import steps  # noqa: E402
 from control import KEELSON, expect  # noqa: E402
 from waiting import DEADLINE, retry  # noqa: E402
@@ -104,9 +105,9 @@ def former_keys_are_listed_and_never_read(_: str) -> None:
 def interface() -> set[str]:
     """Each command, each command with each of its flags, and each configuration key by all its names."""
     found = {f"key {name or former}" for name, former in re.findall(r"^(\S+)$|^    formerly: `(.*)`$", keelson("config", "keys"), re.M)}
-    for section in keelson("help").split("\n\n"):
-        command = match[0] if (match := re.match(r"keelson( [a-z][a-z-]*)+", section)) else "keelson"
-        found |= {command, *(f"{command} {flag}" for flag in re.findall(r"(?:^ +|; also )(-[a-z-]+)", section, re.M))}
+    for c in command_help.read():
+        command = "keelson" if c.name == "options" else f"keelson {c.name}"
+        found |= {command, *(f"{command} {name}" for flag in c.flags for name in (flag.name, flag.letter) if name)}
     return found
 
 

@@ -19,16 +19,14 @@ static int check_lifetime(const struct access_request *r, struct err *err)
                    "--ttl: expected 10m to 8760h (a year), or to 87600h for an administrator");
 }
 
-/* False after a message. */
-static bool parse_durations(const char *ttl, const char *timeout, struct access_request *r)
+/* lifetime_s: without --ttl. */
+static struct access_request new_request(const struct args *a, int64_t lifetime_s)
 {
-    int64_t ttl_ms = r->lifetime_s * 1000;
-    r->timeout_ms = APPROVAL_TIMEOUT_MS;
-    if (!args_duration("--ttl", ttl, &ttl_ms) ||
-        !args_duration("--timeout", timeout, &r->timeout_ms))
-        return false;
-    r->lifetime_s = ttl_ms / 1000;
-    return true;
+    return (struct access_request){
+        .user = a->words[0],
+        .group = a->flags[FLAG_GROUP],
+        .lifetime_s = args_duration_ms(a, FLAG_TTL, lifetime_s * 1000) / 1000,
+        .timeout_ms = args_duration_ms(a, FLAG_TIMEOUT, APPROVAL_TIMEOUT_MS)};
 }
 
 static const char *expiry_of(const struct access_credential *c, char ret_text[TIME_TEXT])
@@ -71,32 +69,26 @@ static int issue(struct session *s, const struct access_request *r, const char *
     return 0;
 }
 
-int access_issue_main(int argc, char **argv)
+int access_issue_main(const struct args *a)
 {
-    struct access_request r = {.lifetime_s = CLIENT_LIFETIME_MAX_S};
-    const char *ttl = NULL, *timeout = NULL, *out = NULL;
-    bool admin = false;
-    const struct args_option options[] = {
-        {"--group", &r.group}, {"--ttl", &ttl}, {"--timeout", &timeout}, {"--out", &out}, {0}};
-    const struct args_switch switches[] = {{"--admin", &admin}, {0}};
-    struct args args = {
-        .options = options, .switches = switches, .ret_words = &r.user, .max_words = 1};
+    struct access_request r = new_request(a, CLIENT_LIFETIME_MAX_S);
+    const char *out = a->flags[FLAG_OUT];
+    const bool admin = a->flags[FLAG_ADMIN];
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args) || !parse_durations(ttl, timeout, &r))
-        return 2;
+    session_init(&s, a);
     if (!is_name(r.user) || (r.group && !is_name(r.group)))
-        return args_error("access issue requires a USER; it and the group have 1 to %d bytes",
+        return args_error(a, "access issue requires a USER; it and the group have 1 to %d bytes",
                           NAME_MAX_BYTES);
     if (admin && r.group)
-        return args_error("access issue takes either --admin or --group");
+        return args_error(a, "access issue takes either --admin or --group");
     if (cstr_eq(r.group, "system:masters"))
-        return args_error("no certificate is issued for system:masters: use --admin");
+        return args_error(a, "no certificate is issued for system:masters: use --admin");
     if (!out && strchr(r.user, '/'))
-        return args_error("this user's name cannot name a file: use --out FILE");
+        return args_error(a, "this user's name cannot name a file: use --out FILE");
     r.group = admin ? ADMIN_GROUP : r.group;
     if (check_lifetime(&r, &err) < 0)
-        return args_error("%s", err.text);
+        return args_error(a, "%s", err.text);
     return session_finish(&s, issue(&s, &r, out, &err), &err);
 }
 
@@ -167,15 +159,11 @@ static int renew(struct session *s, struct access_request *r, struct err *err)
     return 0;
 }
 
-int access_renew_main(int argc, char **argv)
+int access_renew_main(const struct args *a)
 {
-    struct access_request r = {.lifetime_s = -1};
-    const char *ttl = NULL, *timeout = NULL;
-    const struct args_option options[] = {{"--ttl", &ttl}, {"--timeout", &timeout}, {0}};
+    struct access_request r = new_request(a, -1);
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &(struct args){.options = options}) ||
-        !parse_durations(ttl, timeout, &r))
-        return 2;
+    session_init(&s, a);
     return session_finish(&s, renew(&s, &r, &err), &err);
 }

@@ -62,13 +62,10 @@ static int prepare(const char *key_path, const char *image, struct err *err)
     return 0;
 }
 
-int access_prepare_recovery_main(int argc, char **argv)
+int access_prepare_recovery_main(const struct args *a)
 {
-    const char *key = NULL, *image = NULL;
-    const struct args_option options[] = {{"--key", &key}, {"--image", &image}, {0}};
+    const char *key = a->flags[FLAG_KEY], *image = a->flags[FLAG_IMAGE];
     struct err err = {0};
-    if (!args_parse(argc, argv, options, NULL))
-        return 2;
     return terminal_exit_status(prepare(key ? key : KEY_FILE, image, &err), &err);
 }
 
@@ -152,18 +149,15 @@ static int recover(struct session *s, struct recovery *r, struct err *err)
     return 0;
 }
 
-int access_recover_main(int argc, char **argv)
+int access_recover_main(const struct args *a)
 {
-    struct recovery r = {0};
-    const struct args_option options[] = {
-        {"--key", &r.key_path}, {"--out", &r.out}, {"--ca-fingerprint", &r.fingerprint}, {0}};
-    const struct args_switch switches[] = {{"--yes", &r.yes}, {"-y", &r.yes}, {0}};
+    struct recovery r = {.key_path = a->flags[FLAG_KEY] ?: KEY_FILE,
+                         .out = a->flags[FLAG_OUT] ?: "recovery.kubeconfig",
+                         .fingerprint = a->flags[FLAG_CA_FINGERPRINT],
+                         .yes = a->flags[FLAG_YES]};
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &(struct args){.options = options, .switches = switches}))
-        return 2;
-    r.key_path = r.key_path ? r.key_path : KEY_FILE;
-    r.out = r.out ? r.out : "recovery.kubeconfig";
+    session_init(&s, a);
     /* The current context may be that of another cluster. */
     if (s.flags.server && !s.flags.kubeconfig && !s.flags.context && !s.flags.cluster)
         s.flags.kubeconfig = "/dev/null";

@@ -126,12 +126,11 @@ static int list(struct session *s, struct err *err)
     return rc;
 }
 
-int access_list_main(int argc, char **argv)
+int access_list_main(const struct args *a)
 {
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &(struct args){0}))
-        return 2;
+    session_init(&s, a);
     return session_finish(&s, list(&s, &err), &err);
 }
 
@@ -267,21 +266,19 @@ static int run_revoke(struct session *s, struct revoke *r, struct err *err)
     return rc < 0 ? rc : mention_derived(s, r->user, err);
 }
 
-int access_revoke_main(int argc, char **argv)
+int access_revoke_main(const struct args *a)
 {
-    struct revoke r = {0};
-    const struct args_option options[] = {{"--key", &r.key}, {"--reason", &r.reason}, {0}};
-    const struct args_switch switches[] = {
-        {"--force", &r.force}, {"--yes", &r.yes}, {"-y", &r.yes}, {0}};
-    struct args args = {
-        .options = options, .switches = switches, .ret_words = &r.user, .max_words = 1};
+    struct revoke r = {.user = a->words[0],
+                       .key = a->flags[FLAG_KEY],
+                       .reason = a->flags[FLAG_REASON],
+                       .yes = a->flags[FLAG_YES],
+                       .force = a->flags[FLAG_FORCE]};
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args))
-        return 2;
-    if (!r.user || !r.user[0])
-        return args_error("access revoke requires a USER, such as alice or system:node:NAME");
+    session_init(&s, a);
+    if (!r.user[0])
+        return args_error(a, "access revoke requires a USER, such as alice or system:node:NAME");
     if (r.key && (!r.key[0] || strlen(r.key) >= SHA256_HEX))
-        return args_error("--key: expected a key of keelson access list, or its 64 digits");
+        return args_error(a, "--key: expected a key of keelson access list, or its 64 digits");
     return session_finish(&s, run_revoke(&s, &r, &err), &err);
 }

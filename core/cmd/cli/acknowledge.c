@@ -75,15 +75,12 @@ static int acknowledge(struct session *s, struct acknowledgement *k, struct err 
     return rc;
 }
 
-int acknowledge_main(int argc, char **argv)
+int acknowledge_main(const struct args *a)
 {
-    struct acknowledgement k = {0};
+    struct acknowledgement k = {.words = {a->words[0], a->words[1]}};
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &(struct args){.ret_words = k.words, .max_words = 2}))
-        return 2;
-    if (!k.words[0])
-        return args_error("acknowledge requires a NODE");
+    session_init(&s, a);
     const int rc = session_open(&s, &err);
     return session_finish(&s, rc < 0 ? rc : acknowledge(&s, &k, &err), &err);
 }

@@ -80,24 +80,15 @@ static int download(struct session *s, struct download *d, const char *from, boo
     return rc;
 }
 
-int backup_main(int argc, char **argv)
+int backup_main(const struct args *a)
 {
     struct download d = {0};
-    const char *file = NULL, *from = NULL;
-    bool plain = false;
-    const struct args_option options[] = {{"--from", &from}, {0}};
-    const struct args_switch switches[] = {{"--plain", &plain}, {0}};
-    struct args args = {
-        .options = options, .switches = switches, .ret_words = &file, .max_words = 1};
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args))
-        return 2;
-    if (!file)
-        return args_error("backup requires the FILE to write");
+    session_init(&s, a);
     int rc = session_open(&s, &err);
-    if (rc == 0 && (rc = workstation_output_open(&d.out, file, &err)) == 0) {
-        rc = download(&s, &d, from ? from : "now", plain, &err);
+    if (rc == 0 && (rc = workstation_output_open(&d.out, a->words[0], &err)) == 0) {
+        rc = download(&s, &d, a->flags[FLAG_FROM] ?: "now", a->flags[FLAG_PLAIN], &err);
         workstation_output_close(&d.out);
     }
     return session_finish(&s, rc, &err);

@@ -2,7 +2,8 @@
  * The command line of `keelson` and `kubectl-keelson`. Commands that talk to a cluster are ordinary
  * API clients.
  *
- *   commands.c     the table of commands, with their help
+ *   table.h        the table of commands, which drives parsing, help and completion
+ *   args.h         the arguments and flags that a command gets
  *   session.h      a command's connection to its cluster
  *   kubeconfig.h   how that cluster is found
  *   terminal.h     escaped output, tables, confirmation and progress
@@ -12,15 +13,13 @@
 #ifndef CLI_CLI_H
 #define CLI_CLI_H
 
-/* docs/reference/cli.md names the same flags; tests/golden/manual_test.py compares them. */
-struct cli_command {
-    const char *word, *second;          /* second: "" when one word is all */
-    int (*main)(int argc, char **argv); /* without the words themselves; returns the exit status */
-    const char *arguments, *help;
-};
+struct args;
+typedef int cli_command_fn(const struct args *a); /* returns the exit status */
 
-/* Runs the command that argv[0] and argv[1] name. more: the commands that need core/cmd/main, ended
- * by a NULL word. */
-int cli_main(const struct cli_command *more, int argc, char **argv);
+/* The commands that need core/cmd/main. */
+enum cli_external { CLI_RUN = 1, CLI_CONTAINER_START, CLI_MIGRATE, CLI_EXTERNALS };
+
+/* argv: without the program's name. */
+int cli_main(cli_command_fn *const externals[CLI_EXTERNALS], int argc, char **argv);
 
 #endif

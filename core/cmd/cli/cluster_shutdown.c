@@ -4,6 +4,11 @@
 #include "kube/machine_api/machine_power.h"
 #include "lib/codec/json_list_index.h"
 
+struct cluster_shutdown_flags {
+    int64_t timeout_ms;
+    bool yes, no_wait;
+};
+
 enum { FAILOVER_MS = 20 * 1000 };
 
 struct wait {
@@ -134,13 +139,17 @@ static int run(struct session *s, const struct cluster_shutdown_flags *f, int64_
     return w.missing.code ? err_set(err, w.missing.code, "%s", w.missing.text) : 0;
 }
 
-int cluster_shutdown_run(struct session *s, const struct cluster_shutdown_flags *flags)
+int cluster_shutdown_run(const struct args *a, int64_t timeout_ms)
 {
-    int64_t deadline_ms = 1000 * (flags->force ? POWER_DEADLINE_MIN_S : POWER_DEADLINE_DEFAULT_S);
+    const struct cluster_shutdown_flags flags = {timeout_ms, a->flags[FLAG_YES],
+                                                 a->flags[FLAG_NO_WAIT]};
+    const int64_t default_s =
+        a->flags[FLAG_FORCE] ? POWER_DEADLINE_MIN_S : POWER_DEADLINE_DEFAULT_S;
+    const int64_t deadline_ms = args_duration_ms(a, FLAG_DEADLINE, 1000 * default_s);
+    struct session s;
     struct err err = {0};
-    if (!args_duration("--deadline", flags->deadline, &deadline_ms))
-        return 2;
+    session_init(&s, a);
     if (deadline_ms < 1000 * POWER_DEADLINE_MIN_S || deadline_ms > 1000 * POWER_DEADLINE_MAX_S)
-        return args_error("--deadline must be between 1m and 1h");
-    return session_finish(s, run(s, flags, deadline_ms / 1000, &err), &err);
+        return args_error(a, "--deadline must be between 1m and 1h");
+    return session_finish(&s, run(&s, &flags, deadline_ms / 1000, &err), &err);
 }

@@ -4,13 +4,7 @@
 
 #include "cmd/cli/session.h"
 
-struct cluster_shutdown_flags {
-    const char *deadline; /* or NULL */
-    int64_t timeout_ms;
-    bool force, yes, no_wait;
-};
-
-/* Takes a parsed session, and returns the exit status. */
-int cluster_shutdown_run(struct session *s, const struct cluster_shutdown_flags *flags);
+/* Returns the exit status. */
+int cluster_shutdown_run(const struct args *a, int64_t timeout_ms);
 
 #endif

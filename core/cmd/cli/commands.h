@@ -1,67 +1,70 @@
-/* The commands of core/cmd/cli. commands.c describes each. */
+/* The commands of core/cmd/cli. The table (table.h) describes each. */
 #ifndef CLI_COMMANDS_H
 #define CLI_COMMANDS_H
 
-#include "cmd/cli/cli.h"
+#include "cmd/cli/args.h"
 
-extern const struct cli_command cli_commands[]; /* ended by a NULL word */
-extern const char cli_cluster_flags_help[];
-
-int config_new_main(int argc, char **argv);
-int config_put_main(int argc, char **argv);
-int config_validate_main(int argc, char **argv);
-int token_create_main(int argc, char **argv);
-int token_list_main(int argc, char **argv);
-int token_delete_main(int argc, char **argv);
-int access_issue_main(int argc, char **argv);
-int access_renew_main(int argc, char **argv);
-int access_list_main(int argc, char **argv);
-int access_revoke_main(int argc, char **argv);
-int access_prepare_recovery_main(int argc, char **argv);
-int access_recover_main(int argc, char **argv);
-int dev_up_main(int argc, char **argv);
-int dev_stop_main(int argc, char **argv);
-int dev_down_main(int argc, char **argv);
-int dev_list_main(int argc, char **argv);
-int health_main(int argc, char **argv);
-int acknowledge_main(int argc, char **argv);
-int ui_main(int argc, char **argv);
-int logs_main(int argc, char **argv);
-int support_bundle_main(int argc, char **argv);
-int rescue_config_main(int argc, char **argv);
-int rescue_revert_main(int argc, char **argv);
-int rescue_unlock_main(int argc, char **argv);
-int firewall_confirm_main(int argc, char **argv);
-int reboot_main(int argc, char **argv);
-int shutdown_main(int argc, char **argv);
-int reset_main(int argc, char **argv);
-int upgrade_check_main(int argc, char **argv);
-int upgrade_start_main(int argc, char **argv);
-int upgrade_status_main(int argc, char **argv);
-int upgrade_pause_main(int argc, char **argv);
-int upgrade_resume_main(int argc, char **argv);
-int upgrade_cancel_main(int argc, char **argv);
-int upgrade_rollback_main(int argc, char **argv);
-int backup_main(int argc, char **argv);
-int restore_main(int argc, char **argv);
-int objects_list_main(int argc, char **argv);
-int objects_restore_main(int argc, char **argv);
-int image_load_main(int argc, char **argv);
-int image_list_main(int argc, char **argv);
-int image_remove_main(int argc, char **argv);
-int disk_usage_main(int argc, char **argv);
-int files_list_main(int argc, char **argv);
-int files_copy_main(int argc, char **argv);
-int files_remove_main(int argc, char **argv);
-int volume_export_main(int argc, char **argv);
-int volume_import_main(int argc, char **argv);
-int volume_undelete_main(int argc, char **argv);
-int volume_purge_main(int argc, char **argv);
-int volume_promote_main(int argc, char **argv);
-int volume_points_main(int argc, char **argv);
-int volume_restore_main(int argc, char **argv);
-int pcap_main(int argc, char **argv);
-int container_wait_main(int argc, char **argv);
-int uninstall_main(int argc, char **argv);
+int config_new_main(const struct args *a);
+int config_put_main(const struct args *a);
+int config_validate_main(const struct args *a);
+int config_keys_main(const struct args *a);
+int token_create_main(const struct args *a);
+int token_list_main(const struct args *a);
+int token_delete_main(const struct args *a);
+int access_issue_main(const struct args *a);
+int access_renew_main(const struct args *a);
+int access_list_main(const struct args *a);
+int access_revoke_main(const struct args *a);
+int access_prepare_recovery_main(const struct args *a);
+int access_recover_main(const struct args *a);
+int dev_up_main(const struct args *a);
+int dev_stop_main(const struct args *a);
+int dev_down_main(const struct args *a);
+int dev_list_main(const struct args *a);
+int health_main(const struct args *a);
+int acknowledge_main(const struct args *a);
+int ui_main(const struct args *a);
+int logs_main(const struct args *a);
+int support_bundle_main(const struct args *a);
+int rescue_config_main(const struct args *a);
+int rescue_revert_main(const struct args *a);
+int rescue_unlock_main(const struct args *a);
+int firewall_confirm_main(const struct args *a);
+int reboot_main(const struct args *a);
+int shutdown_main(const struct args *a);
+int reset_main(const struct args *a);
+int upgrade_check_main(const struct args *a);
+int upgrade_start_main(const struct args *a);
+int upgrade_status_main(const struct args *a);
+int upgrade_pause_main(const struct args *a);
+int upgrade_resume_main(const struct args *a);
+int upgrade_cancel_main(const struct args *a);
+int upgrade_rollback_main(const struct args *a);
+int backup_main(const struct args *a);
+int restore_main(const struct args *a);
+int objects_list_main(const struct args *a);
+int objects_restore_main(const struct args *a);
+int image_load_main(const struct args *a);
+int image_list_main(const struct args *a);
+int image_remove_main(const struct args *a);
+int disk_usage_main(const struct args *a);
+int files_list_main(const struct args *a);
+int files_copy_main(const struct args *a);
+int files_remove_main(const struct args *a);
+int volume_export_main(const struct args *a);
+int volume_import_main(const struct args *a);
+int volume_undelete_main(const struct args *a);
+int volume_purge_main(const struct args *a);
+int volume_promote_main(const struct args *a);
+int volume_points_main(const struct args *a);
+int volume_restore_main(const struct args *a);
+int pcap_main(const struct args *a);
+int container_wait_main(const struct args *a);
+int uninstall_main(const struct args *a);
+int envtest_command(const struct args *a);
+int completion_main(const struct args *a);
+int options_main(const struct args *a);
+int version_main(const struct args *a);
+int help_main(const struct args *a);
 
 #endif

@@ -1,4 +1,4 @@
-/* See config_file.h. Also `keelson config validate`. */
+/* See config_file.h. Also `keelson config validate` and `keys`. */
 #include "cmd/cli/config_file.h"
 
 #include "cmd/cli/args.h"
@@ -138,19 +138,23 @@ static int validate(const char *path, struct err *err)
     return rc;
 }
 
-int config_validate_main(int argc, char **argv)
+int config_validate_main(const struct args *a)
 {
-    CLEANUP_FREE const char **files = mem_calloc((size_t)argc + 1, sizeof *files);
     int status = 0;
-    if (!files)
-        return terminal_exit_status(-E_NOMEM, &(struct err){0});
-    if (!args_parse_all(argc, argv, &(struct args){.ret_words = files, .max_words = (size_t)argc}))
-        return 2;
-    if (!files[0])
-        return args_error("config validate requires a FILE");
-    for (const char **file = files; *file; file++) {
+    for (const char **file = a->words; *file; file++) {
         struct err err = {0};
         status |= terminal_exit_status(validate(*file, &err), &err);
     }
     return status;
+}
+
+int config_keys_main(const struct args *a)
+{
+    CLEANUP_BUF struct buf text;
+    struct err err = {0};
+    (void)a;
+    buf_init(&text, CONFIG_FILE_MOST);
+    config_describe_keys(&text);
+    printf("%s", buf_cstr(&text));
+    return terminal_exit_status(text.failed ? err_set(&err, E_NOMEM, "out of memory") : 0, &err);
 }

@@ -192,25 +192,22 @@ static void tell(const char *out, const char *image, const struct release_key *k
            out);
 }
 
-int config_new_main(int argc, char **argv)
+int config_new_main(const struct args *a)
 {
-    const char *name = NULL, *endpoint = NULL, *out = NULL, *image = NULL, *key_file = NULL;
-    const struct args_option options[] = {
-        {"--name", &name},   {"--endpoint", &endpoint},    {"--out", &out},
-        {"--image", &image}, {"--release-key", &key_file}, {NULL, NULL}};
+    const char *name = a->flags[FLAG_NAME], *endpoint = a->flags[FLAG_ENDPOINT],
+               *out = a->flags[FLAG_OUT];
+    const char *image = a->flags[FLAG_IMAGE], *key_file = a->flags[FLAG_RELEASE_KEY];
     struct err err = {0};
     struct owner_keys keys = {0};
     int dir_fd;
-    if (!args_parse(argc, argv, options, NULL))
-        return 2;
     if (!image && (!name || !out))
-        return args_error("config new requires --name NAME and --out DIR, or --image IMAGE");
+        return args_error(a, "config new requires --name NAME and --out DIR, or --image IMAGE");
     if (name && !config_node_name_ok(str_of(name)))
-        return args_error("--name '%s': expected " CONFIG_NODE_NAME_EXPECTED, name);
+        return args_error(a, "--name '%s': expected " CONFIG_NODE_NAME_EXPECTED, name);
     if (!out && file_exists(FILE_HERE, "admin.kubeconfig"))
         return args_error(
-            "admin.kubeconfig already exists here and may belong to a cluster: choose another "
-            "directory with --out DIR");
+            a, "admin.kubeconfig already exists here and may belong to a cluster: choose another "
+               "directory with --out DIR");
     out = out ? out : ".";
     int rc = file_make_dir(FILE_HERE, out, 0700, (uid_t)-1, &dir_fd, &err);
     if (rc == 0) {

@@ -133,19 +133,16 @@ int config_file_put(const char *image, const char *name, struct str text, struct
     return rc;
 }
 
-int config_put_main(int argc, char **argv)
+int config_put_main(const struct args *a)
 {
-    CLEANUP_ARENA struct arena a = {0};
-    const char *image = NULL, *file = NULL;
-    const struct args_option options[] = {{"--image", &image}, {NULL, NULL}};
+    CLEANUP_ARENA struct arena arena = {0};
+    const char *image = a->flags[FLAG_IMAGE], *file = a->words[0];
     struct err err = {0};
     struct str text;
-    if (!args_parse(argc, argv, options, &file))
-        return 2;
-    if (!image || !file)
-        return args_error("config put requires --image IMAGE and a FILE");
-    arena_init(&a, CONFIG_FILE_ARENA_BYTES);
-    int rc = config_file_read(&a, file, &text, &err);
+    if (!image)
+        return args_error(a, "config put requires --image IMAGE");
+    arena_init(&arena, CONFIG_FILE_ARENA_BYTES);
+    int rc = config_file_read(&arena, file, &text, &err);
     if (rc == 0)
         rc = config_file_put(image, file, text, &err);
     return terminal_exit_status(rc, &err);

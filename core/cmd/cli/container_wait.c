@@ -74,14 +74,12 @@ static int wait_for_start(struct session *s, struct failures *failures, struct e
     return 0;
 }
 
-int container_wait_main(int argc, char **argv)
+int container_wait_main(const struct args *a)
 {
-    const struct args_option options[] = {{0}};
-    struct session s;
     struct failures failures = {0};
+    struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &(struct args){.options = options}))
-        return 2;
+    session_init(&s, a);
     int rc = wait_for_start(&s, &failures, &err);
     if (rc == 0 && (rc = session_open(&s, &err)) == 0 &&
         (rc = session_wait(&s, WAIT_MS, check_cluster, &failures, &err)) == 0)

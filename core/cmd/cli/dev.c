@@ -65,14 +65,14 @@ static int down(struct dev_cluster *c, int opened, struct err *err)
                          c->context);
 }
 
-static int act_on_cluster(int argc, char **argv,
+static int act_on_cluster(const struct args *args,
                           int (*act)(struct dev_cluster *c, int opened, struct err *err))
 {
     CLEANUP_ARENA struct arena a = {0};
-    const char *name = NULL;
+    const char *name = dev_take_name(args);
     struct dev_cluster c;
     struct err err = {0};
-    if (!args_parse(argc, argv, NULL, &name) || !dev_take_name(&name))
+    if (!name)
         return 2;
     arena_init(&a, SESSION_ARENA_BYTES);
     const int rc = act(&c, dev_cluster_open(&c, &a, name, DEV_LOCK_WAIT, &err), &err);
@@ -80,14 +80,14 @@ static int act_on_cluster(int argc, char **argv,
     return terminal_exit_status(rc, &err);
 }
 
-int dev_stop_main(int argc, char **argv)
+int dev_stop_main(const struct args *a)
 {
-    return act_on_cluster(argc, argv, stop);
+    return act_on_cluster(a, stop);
 }
 
-int dev_down_main(int argc, char **argv)
+int dev_down_main(const struct args *a)
 {
-    return act_on_cluster(argc, argv, down);
+    return act_on_cluster(a, down);
 }
 
 /* ---- list ---- */
@@ -115,8 +115,7 @@ static int compare_names(const void *a, const void *b)
     return strcmp(*(const char *const *)a, *(const char *const *)b);
 }
 
-/* Returns how many there are. */
-static int find_names(struct arena *a, const char ***ret_names, struct err *err)
+int dev_find_names(struct arena *a, const char ***ret_names, struct err *err)
 {
     CLEANUP_BUF struct buf listing = {0};
     const char *home = NULL;
@@ -138,18 +137,17 @@ static int find_names(struct arena *a, const char ***ret_names, struct err *err)
     return count;
 }
 
-int dev_list_main(int argc, char **argv)
+int dev_list_main(const struct args *args)
 {
     CLEANUP_ARENA struct arena a = {0};
     struct terminal_table table;
     struct err err = {0};
     const char **names = NULL;
     bool failed = false;
-    if (!args_parse(argc, argv, NULL, NULL))
-        return 2;
+    (void)args;
     arena_init(&a, SESSION_ARENA_BYTES);
     terminal_table_init(&table, &a, "NAME", "STATE", "NODES", "CONTEXT", "API", "PUBLISHED", NULL);
-    const int count = find_names(&a, &names, &err);
+    const int count = dev_find_names(&a, &names, &err);
     for (int i = 0; i < count; i++) {
         struct dev_cluster c;
         struct err why = {0};

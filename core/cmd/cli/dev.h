@@ -27,8 +27,10 @@ struct dev_cluster {
 
 /* The directory of the caller's clusters. */
 int dev_home(struct arena *a, const char **ret_path, struct err *err) MUST_CHECK;
-/* Puts the default name in place of NULL. False after a message. */
-bool dev_take_name(const char **name);
+/* Their names, sorted. Returns how many there are. */
+int dev_find_names(struct arena *a, const char ***ret_names, struct err *err) MUST_CHECK;
+/* The name that the command was given, or the default. NULL after a message. */
+const char *dev_take_name(const struct args *a);
 
 enum dev_lock { DEV_LOCK_CREATE, DEV_LOCK_WAIT, DEV_LOCK_TRY };
 /* Locks the directory, and reads the settings. dir_fd stays -1 if there is no directory, or with

@@ -32,13 +32,14 @@ int dev_home(struct arena *a, const char **ret_path, struct err *err)
     return 0;
 }
 
-bool dev_take_name(const char **name)
+const char *dev_take_name(const struct args *a)
 {
-    *name = *name ? *name : "default";
-    if (config_name_ok(str_of(*name)))
-        return true;
-    args_error("'%s': a cluster's name has up to 63 lower-case letters, digits and hyphens", *name);
-    return false;
+    const char *name = a->words[0] ?: "default";
+    if (config_name_ok(str_of(name)))
+        return name;
+    args_error(a, "'%s': a cluster's name has up to 63 lower-case letters, digits and hyphens",
+               name);
+    return NULL;
 }
 
 /* A directory without settings is going to be erased. */

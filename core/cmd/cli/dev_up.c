@@ -337,31 +337,25 @@ static int up(struct up *u, const char *name, struct err *err)
     return 0;
 }
 
-int dev_up_main(int argc, char **argv)
+int dev_up_main(const struct args *a)
 {
-    const char *name = NULL, *nodes = NULL, *publish = NULL, *host_ports = NULL, *mount = NULL;
-    const char *kubeconfig = NULL, *timeout = NULL;
-    const struct args_option options[] = {{"--nodes", &nodes},
-                                          {"--publish", &publish},
-                                          {"-p", &publish},
-                                          {"--mount", &mount},
-                                          {"--host-port", &host_ports},
-                                          {"--kubeconfig", &kubeconfig},
-                                          {"--timeout", &timeout},
-                                          {0}};
-    struct up u = {.cluster.dir_fd = -1, .timeout_ms = TIMEOUT_MS};
+    const char *name = dev_take_name(a), *nodes = a->flags[FLAG_NODES],
+               *mount = a->flags[FLAG_MOUNT];
+    const char *publish = a->flags[FLAG_PUBLISH], *host_ports = a->flags[FLAG_HOST_PORT];
+    const char *kubeconfig = a->flags[FLAG_KUBECONFIG];
+    struct up u = {.cluster.dir_fd = -1,
+                   .timeout_ms = args_duration_ms(a, FLAG_TIMEOUT, TIMEOUT_MS)};
     struct err err = {0};
-    if (!args_parse(argc, argv, options, &name) || !dev_take_name(&name) ||
-        !args_duration("--timeout", timeout, &u.timeout_ms) ||
-        !session_parse(&u.session, 0, NULL, &(struct args){0}))
+    if (!name)
         return 2;
+    session_init(&u.session, &(struct args){0});
     u.given = json_new(u.session.arena, JSON_OBJECT);
     if ((nodes && take_nodes(&u, nodes, &err) < 0) ||
         (publish && take_ports(&u, "publish", publish, &err) < 0) ||
         (host_ports && take_ports(&u, "hostPorts", host_ports, &err) < 0) ||
         (mount && take_mount(&u, mount, &err) < 0) || choose_kubeconfig(&u, kubeconfig, &err) < 0) {
         session_finish(&u.session, 0, &err);
-        return args_error("%s", err.text);
+        return args_error(a, "%s", err.text);
     }
     const int rc = up(&u, name, &err);
     dev_cluster_close(&u.cluster);

@@ -171,16 +171,12 @@ static const struct json *list_if_allowed(struct session *s, const char *path)
     return session_get(s, path, &list, &ignored) == 0 ? json_get(list, "items") : NULL;
 }
 
-int disk_usage_main(int argc, char **argv)
+int disk_usage_main(const struct args *a)
 {
-    const char *node = NULL;
-    struct args args = {.ret_words = &node, .max_words = 1};
+    const char *node = a->words[0];
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args))
-        return 2;
-    if (!node)
-        return args_error("disk usage requires a NODE");
+    session_init(&s, a);
     int rc = session_open(&s, &err);
     if (rc < 0)
         return session_finish(&s, rc, &err);
@@ -222,16 +218,12 @@ static int print_images(void *ctx, struct arena *a, const struct json *const *ro
     return terminal_table_print(&t, err);
 }
 
-int image_list_main(int argc, char **argv)
+int image_list_main(const struct args *a)
 {
-    const char *node = NULL;
-    struct args args = {.ret_words = &node, .max_words = 1};
+    const char *node = a->words[0];
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args))
-        return 2;
-    if (!node)
-        return args_error("image list requires a NODE");
+    session_init(&s, a);
     int rc = session_open(&s, &err);
     if (rc == 0)
         rc = repair_print(&s, node, repair_path(&s, node, "listimages", NULL),
@@ -239,16 +231,12 @@ int image_list_main(int argc, char **argv)
     return session_finish(&s, rc, &err);
 }
 
-int image_remove_main(int argc, char **argv)
+int image_remove_main(const struct args *a)
 {
-    const char *words[2] = {0};
-    struct args args = {.ret_words = words, .max_words = 2};
+    const char *const *words = a->words;
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args))
-        return 2;
-    if (!words[1])
-        return args_error("image remove requires a NODE and an IMAGE");
+    session_init(&s, a);
     const char *const parameters[] = {"image", words[1], NULL};
     int rc = session_open(&s, &err);
     if (rc == 0)

@@ -1,13 +1,12 @@
-/* See envtest.h. Suites may be using the directory, and other commands may be making it. */
-#include "cmd/cli/envtest.h"
-
+/* `keelson envtest`: makes the directory for KUBEBUILDER_ASSETS, and prints its path. Suites may be
+ * using the directory, and other commands may be making it. */
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "cmd/cli/args.h"
+#include "cmd/cli/commands.h"
 #include "lib/base/limits.h"
 #include "lib/port/fd.h"
 #include "lib/port/file.h"
@@ -74,16 +73,13 @@ static int make_assets(struct arena *a, const char *directory, char assets[PATH_
     return rc;
 }
 
-int envtest_command(int argc, char **argv)
+int envtest_command(const struct args *args)
 {
-    const char *directory = NULL;
-    const struct args_option options[] = {{"--dir", &directory}, {NULL, NULL}};
+    const char *directory = args->flags[FLAG_DIR];
     CLEANUP_ARENA struct arena a;
     char assets[PATH_MAX];
     struct err err = {0};
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    if (!args_parse(argc, argv, options, NULL))
-        return 2;
     if (make_assets(&a, directory, assets, &err) < 0) {
         fprintf(stderr, "keelson: %s; choose another directory with --dir\n", err.text);
         return 1;

@@ -3,7 +3,7 @@
 #include "cmd/cli/repair.h"
 
 struct place {
-    const char *words[3]; /* a node or a volume, a path, and for copy a file */
+    const char *const *words; /* a node or a volume, a path, and for copy a file */
     const char *ns;
     const char *node, *path;
 };
@@ -59,17 +59,14 @@ static int print_files(void *ctx, struct arena *a, const struct json *const *row
     return terminal_table_print(&t, err);
 }
 
-int files_list_main(int argc, char **argv)
+int files_list_main(const struct args *a)
 {
-    struct place p = {0};
-    const struct args_option options[] = {{"--namespace", &p.ns}, {"-n", &p.ns}, {0}};
-    struct args args = {.options = options, .ret_words = p.words, .max_words = 2};
+    struct place p = {.words = a->words, .ns = a->flags[FLAG_NAMESPACE]};
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args))
-        return 2;
-    if (!p.words[0] || (!p.words[1] && !is_volume(p.words[0])))
-        return args_error("files list requires a NODE and a PATH, or pvc/NAME");
+    session_init(&s, a);
+    if (!p.words[1] && !is_volume(p.words[0]))
+        return args_error(a, "files list requires a NODE and a PATH, or pvc/NAME");
     int rc = open_place(&s, &p, &err);
     if (rc == 0)
         rc = repair_print(
@@ -79,17 +76,12 @@ int files_list_main(int argc, char **argv)
     return session_finish(&s, rc, &err);
 }
 
-int files_copy_main(int argc, char **argv)
+int files_copy_main(const struct args *a)
 {
-    struct place p = {0};
-    const struct args_option options[] = {{"--namespace", &p.ns}, {"-n", &p.ns}, {0}};
-    struct args args = {.options = options, .ret_words = p.words, .max_words = 3};
+    struct place p = {.words = a->words, .ns = a->flags[FLAG_NAMESPACE]};
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args))
-        return 2;
-    if (!p.words[2])
-        return args_error("files copy requires a NODE or pvc/NAME, a PATH and a FILE");
+    session_init(&s, a);
     const int rc = open_place(&s, &p, &err);
     return session_finish(
         &s, rc < 0 ? rc : repair_download(&s, p.node, p.path, p.words[2], DOWNLOAD_ANY, &err),
@@ -113,25 +105,16 @@ static int remove_files(struct session *s, const struct place *p, const char *mo
     return rc;
 }
 
-int files_remove_main(int argc, char **argv)
+int files_remove_main(const struct args *a)
 {
-    struct place p = {0};
-    bool recursive = false, contents = false, yes = false;
-    const struct args_option options[] = {{"--namespace", &p.ns}, {"-n", &p.ns}, {0}};
-    const struct args_switch switches[] = {{"--recursive", &recursive},
-                                           {"-r", &recursive},
-                                           {"--contents", &contents},
-                                           {"--yes", &yes},
-                                           {"-y", &yes},
-                                           {0}};
-    struct args args = {
-        .options = options, .switches = switches, .ret_words = p.words, .max_words = 2};
+    struct place p = {.words = a->words, .ns = a->flags[FLAG_NAMESPACE]};
+    const bool recursive = a->flags[FLAG_RECURSIVE], contents = a->flags[FLAG_CONTENTS],
+               yes = a->flags[FLAG_YES];
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args))
-        return 2;
-    if (!p.words[1] || !p.words[1][0])
-        return args_error("files remove requires a NODE or pvc/NAME, and a PATH");
+    session_init(&s, a);
+    if (!p.words[1][0])
+        return args_error(a, "files remove requires a NODE or pvc/NAME, and a PATH");
     const char *mode = contents ? "contents" : recursive ? "recursive" : NULL;
     const int rc = open_place(&s, &p, &err);
     return session_finish(&s, rc < 0 ? rc : remove_files(&s, &p, mode, yes, &err), &err);

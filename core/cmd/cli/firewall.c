@@ -102,16 +102,12 @@ static int check_rollout(struct session *s, void *ctx, struct err *err)
     return !pending;
 }
 
-int firewall_confirm_main(int argc, char **argv)
+int firewall_confirm_main(const struct args *a)
 {
-    const char *timeout = NULL;
-    int64_t timeout_ms = 0;
-    const struct args_option options[] = {{"--timeout", &timeout}, {0}};
-    struct args args = {.options = options};
+    const int64_t timeout_ms = args_duration_ms(a, FLAG_TIMEOUT, 0);
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args) || !args_duration("--timeout", timeout, &timeout_ms))
-        return 2;
+    session_init(&s, a);
     int rc = session_open(&s, &err);
     if (rc == 0) {
         struct rollout rollout = {.session = &s, .began_ms = loop_now_ms(s.loop)};

@@ -283,21 +283,16 @@ static int print_report(struct session *s, const struct examination *e, struct e
     return 0;
 }
 
-int health_main(int argc, char **argv)
+int health_main(const struct args *a)
 {
-    const char *timeout = NULL;
-    int64_t timeout_ms = DEFAULT_TIMEOUT_MS;
-    bool wait = false;
-    const struct args_option options[] = {{"--timeout", &timeout}, {0}};
-    const struct args_switch switches[] = {{"--wait", &wait}, {0}};
+    const int64_t timeout_ms = args_duration_ms(a, FLAG_TIMEOUT, DEFAULT_TIMEOUT_MS);
+    const bool wait = a->flags[FLAG_WAIT];
     struct examination e = {0};
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &(struct args){.options = options, .switches = switches}) ||
-        !args_duration("--timeout", timeout, &timeout_ms))
-        return 2;
-    if (timeout && !wait)
-        return args_error("--timeout requires --wait");
+    session_init(&s, a);
+    if (a->flags[FLAG_TIMEOUT] && !wait)
+        return args_error(a, "--timeout requires --wait");
     int rc = session_open(&s, &err);
     if (rc == 0 && !wait)
         rc = examine(&s, false, &e, &err);

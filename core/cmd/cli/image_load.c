@@ -93,19 +93,13 @@ static int load(struct session *s, const char *node, const char *archive, struct
     return rc;
 }
 
-int image_load_main(int argc, char **argv)
+int image_load_main(const struct args *a)
 {
-    const char *node = NULL, *archive = NULL;
-    const struct args_option options[] = {{"--node", &node}, {0}};
-    struct args args = {.options = options, .ret_words = &archive, .max_words = 1};
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args))
-        return 2;
-    if (!archive)
-        return args_error("image load requires an ARCHIVE");
+    session_init(&s, a);
     int rc = session_open(&s, &err);
     if (rc == 0)
-        rc = load(&s, node, archive, &err);
+        rc = load(&s, a->flags[FLAG_NODE], a->words[0], &err);
     return session_finish(&s, rc, &err);
 }

@@ -183,8 +183,7 @@ static int merge_file(struct arena *a, struct json *merged, const char *path, bo
     return rc < 0 ? rc : 1;
 }
 
-/* Returns how many files there were. */
-static int merge_files(struct arena *a, struct json *merged, const char *flag, struct err *err)
+int kubeconfig_merge_files(struct arena *a, struct json *merged, const char *flag, struct err *err)
 {
     const char *home = getenv("HOME");
     struct str rest = str_of(getenv("KUBECONFIG")), path;
@@ -237,7 +236,7 @@ int kubeconfig_load(struct arena *a, const struct kubeconfig_flags *flags,
     struct kubeconfig c;
     struct str *const pems[PEMS] = {&c.ca_pem, &c.cert_pem, &c.key_pem};
     const char *paths[PEMS];
-    const int files = merge_files(a, merged, flags->kubeconfig, err);
+    const int files = kubeconfig_merge_files(a, merged, flags->kubeconfig, err);
     if (files < 0)
         return files;
     int rc = kubeconfig_select(a, merged, flags, &c, paths, err);

@@ -57,6 +57,9 @@ extern const struct json_options kubeconfig_yaml_options;
  */
 int kubeconfig_merge(struct arena *a, struct json *merged, const char *path, struct str text,
                      struct err *err) MUST_CHECK;
+/* Adds the files that the rules above name. flag: --kubeconfig. Returns how many there were. */
+int kubeconfig_merge_files(struct arena *a, struct json *merged, const char *flag,
+                           struct err *err) MUST_CHECK;
 /* Reads no file. -E_NOT_FOUND: nothing names a server. */
 int kubeconfig_select(struct arena *a, const struct json *merged,
                       const struct kubeconfig_flags *flags, struct kubeconfig *ret_config,

@@ -104,34 +104,29 @@ static int read_log(struct session *s, const struct log_query *q, struct err *er
     return rc < 0 ? rc : print_log(&pending, STR(""), err);
 }
 
-int logs_main(int argc, char **argv)
+int logs_main(const struct args *a)
 {
-    struct log_query q = {0};
-    struct target t = {0};
-    const char *since = NULL;
+    struct log_query q = {.tail = a->flags[FLAG_TAIL],
+                          .pattern = a->flags[FLAG_GREP],
+                          .since_ms = args_duration_ms(a, FLAG_SINCE, 0),
+                          .previous = a->flags[FLAG_PREVIOUS],
+                          .follow = a->flags[FLAG_FOLLOW]};
+    struct target t = {
+        .node = a->words[0], .pin = a->flags[FLAG_PIN], .rescue = a->flags[FLAG_RESCUE]};
     uint64_t lines;
-    const struct args_option options[] = {
-        {"--tail", &q.tail}, {"--since", &since}, {"--grep", &q.pattern}, {"--pin", &t.pin}, {0}};
-    const struct args_switch switches[] = {{"--previous", &q.previous}, {"-p", &q.previous},
-                                           {"--follow", &q.follow},     {"-f", &q.follow},
-                                           {"--rescue", &t.rescue},     {0}};
-    struct args args = {.options = options,
-                        .switches = switches,
-                        .ret_words = q.words,
-                        .max_words = 1 + SOURCES_MAX};
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args) || !args_duration("--since", since, &q.since_ms))
+    session_init(&s, a);
+    if (!args_copy_words(a, 1 + SOURCES_MAX, q.words))
         return 2;
-    t.node = q.words[0];
-    if (!t.node || !t.node[0])
-        return args_error("logs requires a NODE, or --rescue and an ADDRESS");
+    if (!t.node[0])
+        return args_error(a, "logs requires a NODE, or --rescue and an ADDRESS");
     if (t.pin && !t.rescue)
-        return args_error("--pin requires --rescue");
+        return args_error(a, "--pin requires --rescue");
     if (q.follow && (q.previous || t.rescue))
-        return args_error("--follow cannot be used with --previous or --rescue");
+        return args_error(a, "--follow cannot be used with --previous or --rescue");
     if (q.tail && str_to_u64(str_of(q.tail), &lines) < 0)
-        return args_error("--tail '%s': expected a number of lines", q.tail);
+        return args_error(a, "--tail '%s': expected a number of lines", q.tail);
     const int rc = open_target(&s, &t, &err);
     return session_finish(&s, rc < 0 ? rc : read_log(&s, &q, &err), &err);
 }
@@ -187,22 +182,18 @@ static int save_all_bundles(struct session *s, struct err *err)
     return 0;
 }
 
-int support_bundle_main(int argc, char **argv)
+int support_bundle_main(const struct args *a)
 {
-    struct target t = {0};
-    const char *file = NULL;
-    const struct args_option options[] = {{"--out", &file}, {"--pin", &t.pin}, {0}};
-    const struct args_switch switches[] = {{"--rescue", &t.rescue}, {0}};
-    struct args args = {
-        .options = options, .switches = switches, .ret_words = &t.node, .max_words = 1};
+    struct target t = {
+        .node = a->words[0], .pin = a->flags[FLAG_PIN], .rescue = a->flags[FLAG_RESCUE]};
+    const char *file = a->flags[FLAG_OUT];
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args))
-        return 2;
+    session_init(&s, a);
     if (!t.node && (file || t.rescue))
-        return args_error("support-bundle requires a NODE with --out or --rescue");
+        return args_error(a, "support-bundle requires a NODE with --out or --rescue");
     if (t.pin && !t.rescue)
-        return args_error("--pin requires --rescue");
+        return args_error(a, "--pin requires --rescue");
     int rc = open_target(&s, &t, &err);
     if (rc == 0)
         rc = t.node ? save_bundle(&s, t.node, file, &err) : save_all_bundles(&s, &err);

@@ -26,25 +26,17 @@ struct objects {
 };
 
 /* False after a message. */
-static bool parse(struct objects *o, int argc, char **argv, struct args args)
+static bool take_flags(struct objects *o, const struct args *a)
 {
     struct objects_backup *b = &o->backup;
-    const struct args_option options[] = {
-        {"--file", &b->file},
-        {"--from", &b->from},
-        {"--config", &b->config},
-        {"--passphrase-file", &b->passphrase_file},
-        {"--namespace", &o->ns},
-        {"-n", &o->ns},
-        {args.switches ? "--volumes-from" : NULL, &o->options.volumes_from},
-        {0}};
-    args.options = options;
-    if (!session_parse(&o->s, argc, argv, &args))
-        return false;
+    *b = objects_backup_of_flags(a);
+    b->file = a->flags[FLAG_FILE];
+    o->ns = a->flags[FLAG_NAMESPACE];
+    session_init(&o->s, a);
     if (!b->file == !b->from)
-        return !args_error("objects requires a backup: either --file FILE or --from NAME");
+        return !args_error(a, "objects requires a backup: either --file FILE or --from NAME");
     if (b->config && b->passphrase_file)
-        return !args_error("give either --config or --passphrase-file");
+        return !args_error(a, "give either --config or --passphrase-file");
     return true;
 }
 
@@ -73,12 +65,12 @@ static int list_value(void *ctx, struct store_value *v, struct err *err)
     return 0;
 }
 
-int objects_list_main(int argc, char **argv)
+int objects_list_main(const struct args *a)
 {
     struct objects o = {0};
     const struct backup_visitor visitor = {.value = list_value, .ctx = &o};
     struct err err = {0};
-    if (!parse(&o, argc, argv, (struct args){0}))
+    if (!take_flags(&o, a))
         return 2;
     int rc = o.backup.from ? session_open(&o.s, &err) : 0;
     if (rc == 0 && (rc = objects_backup_read(&o.s, &o.backup, &visitor, &o.info, &err)) == 0)
@@ -169,26 +161,23 @@ static int restore(struct objects *o, struct err *err)
     return objects_apply(&o->s, &o->plan, o->texts, &o->options, err);
 }
 
-int objects_restore_main(int argc, char **argv)
+int objects_restore_main(const struct args *a)
 {
-    struct objects o = {0};
+    struct objects o = {.options = {.dry_run = a->flags[FLAG_DRY_RUN],
+                                    .overwrite = a->flags[FLAG_OVERWRITE],
+                                    .empty_volumes = a->flags[FLAG_EMPTY_VOLUMES],
+                                    .volumes_from = a->flags[FLAG_VOLUMES_FROM]},
+                        .other_cluster = a->flags[FLAG_OTHER_CLUSTER]};
     const char *selectors[RESTORE_SELECTORS_MAX + 1] = {0};
-    const struct args_switch switches[] = {{"--dry-run", &o.options.dry_run},
-                                           {"--overwrite", &o.options.overwrite},
-                                           {"--empty-volumes", &o.options.empty_volumes},
-                                           {"--other-cluster", &o.other_cluster},
-                                           {0}};
-    const struct args args = {
-        .switches = switches, .ret_words = selectors, .max_words = RESTORE_SELECTORS_MAX};
     struct err err = {0};
-    if (!parse(&o, argc, argv, args))
+    if (!args_copy_words(a, RESTORE_SELECTORS_MAX, selectors) || !take_flags(&o, a))
         return 2;
     if (!o.ns && !selectors[0])
-        return args_error("objects restore requires --namespace, or the objects to restore");
+        return args_error(a, "objects restore requires --namespace, or the objects to restore");
     int rc = session_open(&o.s, &err);
     if (rc == 0) {
-        const char *usual = o.s.config.ns[0] ? o.s.config.ns : "default";
-        const struct restore_request request = {.ns = o.ns ? o.ns : usual, .selectors = selectors};
+        const struct restore_request request = {.ns = session_namespace(&o.s, o.ns),
+                                                .selectors = selectors};
         if ((rc = restore_plan_init(&o.plan, &request, &err)) == 0)
             rc = restore(&o, &err);
         restore_plan_done(&o.plan);

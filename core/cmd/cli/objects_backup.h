@@ -11,6 +11,14 @@ struct objects_backup {
     const struct backup_visitor *first; /* NULL, or who reads all of it before the other visitor */
 };
 
+/* All but `file`. */
+static inline struct objects_backup objects_backup_of_flags(const struct args *a)
+{
+    return (struct objects_backup){.from = a->flags[FLAG_FROM],
+                                   .config = a->flags[FLAG_CONFIG],
+                                   .passphrase_file = a->flags[FLAG_PASSPHRASE_FILE]};
+}
+
 /* Reads all of it with backup_read. The session must be open if `from` is set. */
 int objects_backup_read(struct session *s, const struct objects_backup *b,
                         const struct backup_visitor *visitor, struct backup_info *ret_info,

@@ -51,32 +51,24 @@ static int capture(struct session *s, struct pcap *p, struct err *err)
     return rc;
 }
 
-int pcap_main(int argc, char **argv)
+int pcap_main(const struct args *a)
 {
-    struct pcap p = {.duration_ms = CAPTURE_DEFAULT_S * INT64_C(1000),
-                     .max_bytes = CAPTURE_DEFAULT_BYTES};
-    const char *duration = NULL, *max_size = NULL;
-    const struct args_option options[] = {{"--interface", &p.interface},
-                                          {"--host", &p.host},
-                                          {"--port", &p.port},
-                                          {"--duration", &duration},
-                                          {"--max-size", &max_size},
-                                          {"--packet-size", &p.packet_bytes},
-                                          {0}};
-    struct args args = {.options = options, .ret_words = p.words, .max_words = 2};
+    const char *duration = a->flags[FLAG_DURATION], *max_size = a->flags[FLAG_MAX_SIZE];
+    struct pcap p = {
+        .words = {a->words[0], a->words[1]},
+        .interface = a->flags[FLAG_INTERFACE],
+        .host = a->flags[FLAG_HOST],
+        .port = a->flags[FLAG_PORT],
+        .packet_bytes = a->flags[FLAG_PACKET_SIZE],
+        .duration_ms = args_duration_ms(a, FLAG_DURATION, CAPTURE_DEFAULT_S * INT64_C(1000)),
+        .max_bytes = max_size ? quantity_text_value(str_of(max_size)) : CAPTURE_DEFAULT_BYTES};
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args) ||
-        !args_duration("--duration", duration, &p.duration_ms))
-        return 2;
-    if (max_size)
-        p.max_bytes = quantity_text_value(str_of(max_size));
-    if (!p.words[1])
-        return args_error("pcap requires a NODE and a FILE");
+    session_init(&s, a);
     if (p.duration_ms < 1000 || p.duration_ms / 1000 > CAPTURE_MAX_S)
-        return args_error("--duration '%s': expected 1s to %dm", duration, CAPTURE_MAX_S / 60);
+        return args_error(a, "--duration '%s': expected 1s to %dm", duration, CAPTURE_MAX_S / 60);
     if (p.max_bytes < CAPTURE_MIN_BYTES || p.max_bytes > CAPTURE_MAX_BYTES)
-        return args_error("--max-size '%s': expected %dKi to %dMi", max_size,
+        return args_error(a, "--max-size '%s': expected %dKi to %dMi", max_size,
                           CAPTURE_MIN_BYTES >> 10, CAPTURE_MAX_BYTES >> 20);
     const int rc = session_open(&s, &err);
     return session_finish(&s, rc < 0 ? rc : capture(&s, &p, &err), &err);

@@ -233,60 +233,45 @@ static int run(struct session *s, struct power *p, struct err *err)
     return 0;
 }
 
-static int power_main(const struct power_action *action, int argc, char **argv)
+static int power_main(const struct power_action *action, const struct args *a)
 {
-    struct power p = {.action = action, .timeout_ms = DEFAULT_TIMEOUT_MS};
-    const bool shuts_down = action == &shutdown_action;
-    const char *timeout = NULL, *deadline = NULL;
-    bool all = false;
-    const struct args_option erase = {action == &reset_action ? "--erase-volumes" : NULL,
-                                      &p.erase_volumes};
-    const struct args_option options[] = {{"--timeout", &timeout},
-                                          shuts_down ? (struct args_option){"--deadline", &deadline}
-                                                     : erase,
-                                          {0}};
-    const struct args_switch keep = {action == &reset_action ? "--keep-configuration" : NULL,
-                                     &p.keep_configuration};
-    const struct args_switch switches[] = {{"--yes", &p.yes},
-                                           {"-y", &p.yes},
-                                           {"--no-wait", &p.no_wait},
-                                           {"--force", &p.force},
-                                           shuts_down ? (struct args_switch){"--all", &all} : keep,
-                                           {0}};
-    struct args args = {
-        .options = options, .switches = switches, .ret_words = &p.node, .max_words = 1};
+    struct power p = {.action = action,
+                      .node = a->words[0],
+                      .erase_volumes = a->flags[FLAG_ERASE_VOLUMES],
+                      .timeout_ms = args_duration_ms(a, FLAG_TIMEOUT, DEFAULT_TIMEOUT_MS),
+                      .keep_configuration = a->flags[FLAG_KEEP_CONFIGURATION],
+                      .yes = a->flags[FLAG_YES],
+                      .no_wait = a->flags[FLAG_NO_WAIT],
+                      .force = a->flags[FLAG_FORCE]};
+    const bool shuts_down = action == &shutdown_action, all = a->flags[FLAG_ALL],
+               deadline = a->flags[FLAG_DEADLINE];
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args) ||
-        !args_duration("--timeout", timeout, &p.timeout_ms))
-        return 2;
+    session_init(&s, a);
     if (all && p.node)
-        return args_error("shutdown takes either a NODE or --all");
+        return args_error(a, "shutdown takes either a NODE or --all");
     if (deadline && !all)
-        return args_error("--deadline requires --all");
+        return args_error(a, "--deadline requires --all");
     if (deadline && p.force)
-        return args_error("--force is a deadline of 1m: use either that or --deadline");
-    if (all) {
-        const struct cluster_shutdown_flags flags = {deadline, p.timeout_ms, p.force, p.yes,
-                                                     p.no_wait};
-        return cluster_shutdown_run(&s, &flags);
-    }
+        return args_error(a, "--force is a deadline of 1m: use either that or --deadline");
+    if (all)
+        return cluster_shutdown_run(a, p.timeout_ms);
     if (!p.node || !p.node[0])
-        return args_error("%s requires a NODE%s", action->name, shuts_down ? " or --all" : "");
+        return args_error(a, "%s requires a NODE%s", action->name, shuts_down ? " or --all" : "");
     return session_finish(&s, run(&s, &p, &err), &err);
 }
 
-int reboot_main(int argc, char **argv)
+int reboot_main(const struct args *a)
 {
-    return power_main(&reboot_action, argc, argv);
+    return power_main(&reboot_action, a);
 }
 
-int shutdown_main(int argc, char **argv)
+int shutdown_main(const struct args *a)
 {
-    return power_main(&shutdown_action, argc, argv);
+    return power_main(&shutdown_action, a);
 }
 
-int reset_main(int argc, char **argv)
+int reset_main(const struct args *a)
 {
-    return power_main(&reset_action, argc, argv);
+    return power_main(&reset_action, a);
 }

@@ -11,17 +11,11 @@ struct rescue {
     bool yes;
 };
 
-static bool parse(struct rescue *r, int argc, char **argv, size_t words)
+static void rescue_init(struct rescue *r, const struct args *a)
 {
-    const struct args_option options[] = {{"--pin", &r->pin}, {0}};
-    const struct args_switch switches[] = {{"--yes", &r->yes}, {"-y", &r->yes}, {0}};
-    struct args args = {
-        .options = options, .switches = switches, .ret_words = r->words, .max_words = words};
-    if (!session_parse(&r->session, argc, argv, &args))
-        return false;
-    if (!r->words[words - 1])
-        args_error("this command requires the node's ADDRESS%s", words > 1 ? " and a FILE" : "");
-    return r->words[words - 1];
+    *r = (struct rescue){
+        .words = {a->words[0], a->words[1]}, .pin = a->flags[FLAG_PIN], .yes = a->flags[FLAG_YES]};
+    session_init(&r->session, a);
 }
 
 static int change(struct session *s, const struct session_request *request, struct err *err)
@@ -55,22 +49,20 @@ static int replace_config(struct rescue *r, struct err *err)
     return change(s, &put, err);
 }
 
-int rescue_config_main(int argc, char **argv)
+int rescue_config_main(const struct args *a)
 {
-    struct rescue r = {0};
+    struct rescue r;
     struct err err = {0};
-    if (!parse(&r, argc, argv, 2))
-        return 2;
+    rescue_init(&r, a);
     return session_finish(&r.session, replace_config(&r, &err), &err);
 }
 
-int rescue_revert_main(int argc, char **argv)
+int rescue_revert_main(const struct args *a)
 {
     const struct session_request drop = {.method = "DELETE", .path = "/configuration/api"};
-    struct rescue r = {0};
+    struct rescue r;
     struct err err = {0};
-    if (!parse(&r, argc, argv, 1))
-        return 2;
+    rescue_init(&r, a);
     int rc = session_open_rescue(&r.session, r.words[0], r.pin, &err);
     if (rc == 0)
         rc = terminal_confirm(r.yes, NULL, &err,
@@ -94,14 +86,14 @@ static int unlock(struct rescue *r, struct err *err)
 }
 
 /* A locked node cannot use its certificates, so a server that has one is some other machine. */
-int rescue_unlock_main(int argc, char **argv)
+int rescue_unlock_main(const struct args *a)
 {
-    struct rescue r = {0};
+    struct rescue r;
     struct err err = {0};
-    if (!parse(&r, argc, argv, 2))
-        return 2;
+    rescue_init(&r, a);
     if (!r.pin)
-        return args_error("rescue unlock requires --pin with the value on the node's console or in "
+        return args_error(a,
+                          "rescue unlock requires --pin with the value on the node's console or in "
                           "its log, so that no other machine receives the passphrase");
     return session_finish(&r.session, unlock(&r, &err), &err);
 }

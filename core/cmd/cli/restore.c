@@ -265,30 +265,41 @@ static int run(struct restore *r, struct err *err)
     return rc;
 }
 
-int restore_main(int argc, char **argv)
+static enum flag find_in_place_flag(const struct args *a)
 {
-    struct restore r = {0};
-    const struct args_option options[] = {{"--image", &r.image},
-                                          {"--data", &r.data_dir},
-                                          {"--config", &r.config},
-                                          {"--passphrase-file", &r.passphrase_file},
-                                          {0}};
-    const struct args_switch switches[] = {
-        {"--check", &r.check}, {"--yes", &r.yes}, {"-y", &r.yes}, {0}};
-    const struct args args = {
-        .options = options, .switches = switches, .ret_words = &r.file, .max_words = 1};
+    static const enum flag ids[] = {FLAG_FROM, FLAG_DRY_RUN, FLAG_RESCUE,
+                                    FLAG_PIN,  FLAG_OLD_CA,  FLAG_ONLY_MEMBER};
+    for (size_t i = 0; i < sizeof ids / sizeof ids[0]; i++)
+        if (a->flags[ids[i]])
+            return ids[i];
+    const struct cli_flag *f = cli_cluster_flags;
+    while (f->id && !a->flags[f->id])
+        f++;
+    return f->id;
+}
+
+int restore_main(const struct args *a)
+{
+    struct restore r = {.file = a->words[0],
+                        .image = a->flags[FLAG_IMAGE],
+                        .data_dir = a->flags[FLAG_DATA],
+                        .config = a->flags[FLAG_CONFIG],
+                        .passphrase_file = a->flags[FLAG_PASSPHRASE_FILE],
+                        .check = a->flags[FLAG_CHECK],
+                        .yes = a->flags[FLAG_YES]};
+    const bool in_place = a->flags[FLAG_IN_PLACE];
+    const enum flag misplaced = in_place ? FLAG_NONE : find_in_place_flag(a);
     struct err err = {0};
-    for (int i = 0; i < argc; i++)
-        if (cstr_eq(argv[i], "--in-place"))
-            return restore_in_place_main(argc, argv);
-    if (!args_parse_all(argc, argv, &args))
-        return 2;
-    if (!r.file || !!r.image + !!r.data_dir + r.check != 1)
+    if ((!r.file && !in_place) || in_place + !!r.image + !!r.data_dir + r.check != 1)
         return args_error(
-            "restore requires a FILE, and one of --in-place, --image, --data and --check");
+            a, "restore requires a FILE, and one of --in-place, --image, --data and --check");
+    if (in_place)
+        return restore_in_place_main(a);
+    if (misplaced)
+        return args_error(a, "%s applies only to --in-place", cli_flag_name(misplaced));
     if (r.passphrase_file && r.data_dir)
-        return args_error("--passphrase-file does not apply to --data: set backup.passphrase in "
-                          "this host's keelson.yaml");
+        return args_error(a, "--passphrase-file does not apply to --data: set backup.passphrase in "
+                             "this host's keelson.yaml");
     arena_init(&r.arena, CONFIG_FILE_ARENA_BYTES);
     const int rc = run(&r, &err);
     if (rc == 0 && !r.check)

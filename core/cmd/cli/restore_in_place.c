@@ -20,7 +20,7 @@ struct in_place {
     struct session session;
     struct objects_backup backup;
     const char *rescue, *pin;
-    bool selected, dry_run, yes, old_ca, only_member;
+    bool dry_run, yes, old_ca, only_member;
     const char *name; /* of this restore, and of the Backup with the replaced state */
     struct backup_info info;
     bool has_ca, staging;
@@ -349,33 +349,24 @@ static int run(struct in_place *x, struct err *err)
     return rc;
 }
 
-int restore_in_place_main(int argc, char **argv)
+int restore_in_place_main(const struct args *a)
 {
-    struct in_place x = {0};
-    const struct args_option options[] = {{"--from", &x.backup.from},
-                                          {"--config", &x.backup.config},
-                                          {"--passphrase-file", &x.backup.passphrase_file},
-                                          {"--rescue", &x.rescue},
-                                          {"--pin", &x.pin},
-                                          {0}};
-    const struct args_switch switches[] = {{"--in-place", &x.selected},
-                                           {"--dry-run", &x.dry_run},
-                                           {"--old-ca", &x.old_ca},
-                                           {"--only-member", &x.only_member},
-                                           {"--yes", &x.yes},
-                                           {"-y", &x.yes},
-                                           {0}};
-    struct args args = {
-        .options = options, .switches = switches, .ret_words = &x.backup.file, .max_words = 1};
+    struct in_place x = {.backup = objects_backup_of_flags(a),
+                         .rescue = a->flags[FLAG_RESCUE],
+                         .pin = a->flags[FLAG_PIN],
+                         .dry_run = a->flags[FLAG_DRY_RUN],
+                         .yes = a->flags[FLAG_YES],
+                         .old_ca = a->flags[FLAG_OLD_CA],
+                         .only_member = a->flags[FLAG_ONLY_MEMBER]};
     struct err err = {0};
-    if (!session_parse(&x.session, argc, argv, &args))
-        return 2;
+    x.backup.file = a->words[0];
+    session_init(&x.session, a);
     if (!x.backup.file == !x.backup.from)
-        return args_error("restore --in-place requires either a FILE or --from");
+        return args_error(a, "restore --in-place requires either a FILE or --from");
     if (x.rescue && x.dry_run)
-        return args_error("--dry-run needs the API, so it does not apply to --rescue");
+        return args_error(a, "--dry-run needs the API, so it does not apply to --rescue");
     if (!x.rescue && (x.pin || x.old_ca || x.only_member))
-        return args_error("--pin, --old-ca and --only-member apply only to --rescue");
+        return args_error(a, "--pin, --old-ca and --only-member apply only to --rescue");
     buf_init(&x.batch, LIMIT_BODY_BYTES);
     const int rc = run(&x, &err);
     buf_done(&x.batch);

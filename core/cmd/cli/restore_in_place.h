@@ -2,6 +2,8 @@
 #ifndef CLI_RESTORE_IN_PLACE_H
 #define CLI_RESTORE_IN_PLACE_H
 
-int restore_in_place_main(int argc, char **argv);
+#include "cmd/cli/args.h"
+
+int restore_in_place_main(const struct args *a);
 
 #endif

@@ -20,39 +20,29 @@ enum {
     DENIED_GRACE_MS = 30 * 1000,
 };
 
-bool session_parse(struct session *s, int argc, char **argv, struct args *args)
+void session_init(struct session *s, const struct args *a)
 {
-    struct kubeconfig_flags *f = &s->flags;
-    const char *timeout = NULL;
-    int64_t seconds;
-    const struct args_option options[] = {{"--kubeconfig", &f->kubeconfig},
-                                          {"--context", &f->context},
-                                          {"--cluster", &f->cluster},
-                                          {"--user", &f->user},
-                                          {"--server", &f->server},
-                                          {"-s", &f->server},
-                                          {"--certificate-authority", &f->certificate_authority},
-                                          {"--tls-server-name", &f->tls_server_name},
-                                          {"--token", &f->token},
-                                          {"--as", &f->as},
-                                          {"--request-timeout", &timeout},
-                                          {0}};
-    const struct args_switch switches[] = {{"--insecure-skip-tls-verify", &f->insecure}, {0}};
-    struct args all = *args;
-    *s = (struct session){.request_timeout_ms = REQUEST_TIMEOUT_MS, .arena = &s->memory};
+    *s = (struct session){.flags = {.kubeconfig = a->flags[FLAG_KUBECONFIG],
+                                    .context = a->flags[FLAG_CONTEXT],
+                                    .cluster = a->flags[FLAG_CLUSTER],
+                                    .user = a->flags[FLAG_USER],
+                                    .server = a->flags[FLAG_SERVER],
+                                    .certificate_authority = a->flags[FLAG_CERTIFICATE_AUTHORITY],
+                                    .tls_server_name = a->flags[FLAG_TLS_SERVER_NAME],
+                                    .token = a->flags[FLAG_TOKEN],
+                                    .as = a->flags[FLAG_AS],
+                                    .insecure = a->flags[FLAG_INSECURE_SKIP_TLS_VERIFY]},
+                          .request_timeout_ms =
+                              args_duration_ms(a, FLAG_REQUEST_TIMEOUT, REQUEST_TIMEOUT_MS),
+                          .arena = &s->memory};
     arena_init(&s->memory, SESSION_ARENA_BYTES);
     buf_init(&s->body, RESPONSE_MAX_BYTES);
     progress_init(&s->progress);
-    all.shared_options = options;
-    all.shared_switches = switches;
-    if (!args_parse_all(argc, argv, &all))
-        return false;
-    if (timeout && str_to_i64(str_of(timeout), &seconds) == 0 && seconds >= 0 &&
-        seconds <= INT32_MAX) {
-        s->request_timeout_ms = seconds * 1000;
-        return true;
-    }
-    return args_duration("--request-timeout", timeout, &s->request_timeout_ms);
+}
+
+const char *session_namespace(const struct session *s, const char *given)
+{
+    return given ? given : s->config.ns[0] ? s->config.ns : "default";
 }
 
 static const char *variable(const char *upper, const char *lower)

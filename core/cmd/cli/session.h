@@ -2,8 +2,7 @@
  * A command's connection to its cluster. Requests block: each runs the event loop until it ends.
  *
  *   struct session s;
- *   if (!session_parse(&s, argc, argv, &args))
- *       return 2;
+ *   session_init(&s, args);
  *   int rc = session_open(&s, &err);
  *   ...
  *   return session_finish(&s, rc, &err);
@@ -42,14 +41,16 @@ struct session {
     int64_t server_time_ms; /* by the Date of a response, else by the local clock */
 };
 
-/* Parses the command's arguments and the flags that select a cluster. False after a message. */
-bool session_parse(struct session *s, int argc, char **argv, struct args *args);
+/* Takes the flags that select a cluster. It allocates nothing. */
+void session_init(struct session *s, const struct args *a);
 /* Finds the cluster; connects to nothing yet. */
 int session_open(struct session *s, struct err *err) MUST_CHECK;
 /* The same for a node's rescue port, at HOST[:PORT], with the kubeconfig's client certificate. pin:
  * NULL, or sha256//BASE64 of the node's public key in place of the cluster's CA. */
 int session_open_rescue(struct session *s, const char *address, const char *pin,
                         struct err *err) MUST_CHECK;
+/* Of an open session: `given`, or if that is NULL the context's, or "default". */
+const char *session_namespace(const struct session *s, const char *given);
 /* Further requests have these credentials and no others; texts are kept. A CA ends
  * --insecure-skip-tls-verify. */
 void session_use_certificate(struct session *s, struct str ca_pem, struct str cert_pem,

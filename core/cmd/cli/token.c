@@ -275,40 +275,37 @@ static int create(struct session *s, struct new_token *t, struct err *err)
     return 0;
 }
 
-static bool take_part(struct new_token *t, const char *flag, enum config_join_part part,
-                      const char *text)
+static bool take_part(const struct args *a, struct new_token *t, const char *flag,
+                      enum config_join_part part, const char *text)
 {
     if (!text || config_join_set(&t->join, t->token, part, str_of(text)))
         return true;
-    args_error("%s: expected %s", flag, config_join_expected(part));
+    args_error(a, "%s: expected %s", flag, config_join_expected(part));
     return false;
 }
 
-int token_create_main(int argc, char **argv)
+int token_create_main(const struct args *a)
 {
-    struct new_token t = {.join.role = JOIN_WORKER, .ttl_ms = DEFAULT_TTL_MS};
-    const char *role = NULL, *ttl = NULL, *given = NULL;
-    const struct args_option options[] = {{"--role", &role},
-                                          {"--ttl", &ttl},
-                                          {"--name", &t.name},
-                                          {"--out", &t.out},
-                                          {"--image", &t.image},
-                                          {"--endpoint", &t.endpoints},
-                                          {"--config", &t.config},
-                                          {"--description", &t.description},
-                                          {0}};
-    struct args args = {.options = options, .ret_words = &given, .max_words = 1};
+    struct new_token t = {.join.role = JOIN_WORKER,
+                          .ttl_ms = args_duration_ms(a, FLAG_TTL, DEFAULT_TTL_MS),
+                          .name = a->flags[FLAG_NAME],
+                          .out = a->flags[FLAG_OUT],
+                          .image = a->flags[FLAG_IMAGE],
+                          .endpoints = a->flags[FLAG_ENDPOINT],
+                          .config = a->flags[FLAG_CONFIG],
+                          .description = a->flags[FLAG_DESCRIPTION]};
+    const char *role = a->flags[FLAG_ROLE], *given = a->words[0];
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args) || !args_duration("--ttl", ttl, &t.ttl_ms) ||
-        !take_part(&t, "--role", CONFIG_JOIN_ROLE, role) ||
-        !take_part(&t, "--endpoint", CONFIG_JOIN_ENDPOINTS, t.endpoints) ||
-        !take_part(&t, "TOKEN", CONFIG_JOIN_TOKEN, given))
+    session_init(&s, a);
+    if (!take_part(a, &t, "--role", CONFIG_JOIN_ROLE, role) ||
+        !take_part(a, &t, "--endpoint", CONFIG_JOIN_ENDPOINTS, t.endpoints) ||
+        !take_part(a, &t, "TOKEN", CONFIG_JOIN_TOKEN, given))
         return 2;
     if (t.out && t.image)
-        return args_error("token create takes either --out or --image");
+        return args_error(a, "token create takes either --out or --image");
     if (t.name && !config_node_name_ok(str_of(t.name)))
-        return args_error("--name '%s': expected " CONFIG_NODE_NAME_EXPECTED, t.name);
+        return args_error(a, "--name '%s': expected " CONFIG_NODE_NAME_EXPECTED, t.name);
     if (!given)
         token_generate(t.token);
     memcpy(t.id, t.token, ID_LENGTH);
@@ -352,25 +349,23 @@ static int list(struct session *s, struct err *err)
     return terminal_table_print(&table, err);
 }
 
-int token_list_main(int argc, char **argv)
+int token_list_main(const struct args *a)
 {
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &(struct args){0}))
-        return 2;
+    session_init(&s, a);
     return session_finish(&s, list(&s, &err), &err);
 }
 
-int token_delete_main(int argc, char **argv)
+int token_delete_main(const struct args *a)
 {
-    const char *word = NULL;
+    const char *word = a->words[0];
     char id[ID_LENGTH + 1];
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &(struct args){.ret_words = &word, .max_words = 1}))
-        return 2;
-    if (!word || strcspn(word, ".") != ID_LENGTH)
-        return args_error("token delete requires a token, or its ID of six characters");
+    session_init(&s, a);
+    if (strcspn(word, ".") != ID_LENGTH)
+        return args_error(a, "token delete requires a token, or its ID of six characters");
     STR_MUST_COPY(id, sizeof id, str_make(word, ID_LENGTH));
     int rc = session_open(&s, &err);
     if (rc == 0 && (rc = delete_secret(&s, id, &err)) == 0)

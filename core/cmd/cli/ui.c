@@ -50,15 +50,12 @@ int ui_print_link(struct session *s, const char *ns, struct err *err)
     return 0;
 }
 
-int ui_main(int argc, char **argv)
+int ui_main(const struct args *a)
 {
-    const char *ca_path = NULL, *ns = NULL;
-    const struct args_option options[] = {
-        {"--export-ca", &ca_path}, {"--namespace", &ns}, {"-n", &ns}, {0}};
+    const char *ca_path = a->flags[FLAG_EXPORT_CA], *ns = a->flags[FLAG_NAMESPACE];
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &(struct args){.options = options}))
-        return 2;
+    session_init(&s, a);
     int rc = session_open(&s, &err);
     if (rc == 0 && ca_path)
         rc = export_ca(&s, ca_path, &err);

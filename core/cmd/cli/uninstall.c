@@ -45,9 +45,16 @@ static const char *const profile_directories[] = {"seccomp", "apparmor"};
 /* These identify a data directory, so they go last. */
 static const char *const last_entries[] = {"store", "keys", "pods", "node"};
 /* What image/package/install puts below the prefix. */
-static const char *const installed_files[] = {
-    UNIT_BELOW_PREFIX,    "/share/man/man1/keelson.1.gz", "/share/man/man1/kubectl-keelson.1.gz",
-    "/share/doc/keelson", "/bin/kubectl-keelson",         "/bin/keelson"};
+static const char *const installed_files[] = {UNIT_BELOW_PREFIX,
+                                              "/share/man/man1/keelson.1.gz",
+                                              "/share/man/man1/kubectl-keelson.1.gz",
+                                              "/share/bash-completion/completions/keelson",
+                                              "/share/zsh/site-functions/_keelson",
+                                              "/share/zsh/vendor-completions/_keelson",
+                                              "/share/fish/vendor_completions.d/keelson.fish",
+                                              "/share/doc/keelson",
+                                              "/bin/kubectl-keelson",
+                                              "/bin/keelson"};
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
@@ -185,18 +192,13 @@ static int uninstall(struct arena *a, const struct host_node *node, bool delete,
     return node->has_service ? remove_program(a, node->unit_file, err) : 0;
 }
 
-int uninstall_main(int argc, char **argv)
+int uninstall_main(const struct args *args)
 {
     CLEANUP_ARENA struct arena a = {0};
-    const char *data_dir = NULL, *erase = NULL;
-    bool delete = false, yes = false;
-    const struct args_option options[] = {{"--data", &data_dir}, {"--erase-volumes", &erase}, {0}};
-    const struct args_switch switches[] = {
-        {"--delete-data", &delete}, {"--yes", &yes}, {"-y", &yes}, {0}};
+    const char *data_dir = args->flags[FLAG_DATA], *erase = args->flags[FLAG_ERASE_VOLUMES];
+    const bool delete = args->flags[FLAG_DELETE_DATA], yes = args->flags[FLAG_YES];
     struct host_node node = {.data_fd = -1};
     struct err err = {0};
-    if (!args_parse_all(argc, argv, &(struct args){.options = options, .switches = switches}))
-        return 2;
     arena_init(&a, ARENA_BYTES);
     int rc = host_node_open(&a, "uninstall", data_dir, &node, &err);
     if (rc == 0 && delete && node.data_fd >= 0)

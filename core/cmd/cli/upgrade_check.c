@@ -136,13 +136,11 @@ void upgrade_report_changes(struct session *s, const struct json *machines, cons
     fflush(stdout); /* before the question */
 }
 
-int upgrade_check_main(int argc, char **argv)
+int upgrade_check_main(const struct args *a)
 {
-    struct args args = {0};
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args))
-        return 2;
+    session_init(&s, a);
     const int rc = session_open(&s, &err);
     return session_finish(&s, rc < 0 ? rc : report(&s, SIZE_MAX, &err), &err);
 }

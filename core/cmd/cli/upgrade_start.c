@@ -394,38 +394,26 @@ static int run(struct session *s, struct upgrade *u, struct err *err)
     return u->no_wait ? 0 : upgrade_follow(s, object_name(u->object), u->timeout_ms, err);
 }
 
-static int upgrade_main(bool rollback, int argc, char **argv)
+static int upgrade_main(bool rollback, const struct args *a)
 {
-    struct upgrade u = {.rollback = rollback, .trial_ms = -1, .drain_ms = -1};
-    const char *trial = NULL, *drain = NULL, *timeout = NULL;
-    const struct args_option options[] = {{"--selector", &u.selector},
-                                          {"-l", &u.selector},
-                                          {"--max-unavailable", &u.max_unavailable},
-                                          {"--backup", &u.backup},
-                                          {"--trial", &trial},
-                                          {"--drain-timeout", &drain},
-                                          {"--timeout", &timeout},
-                                          {rollback ? NULL : "--version", &u.version},
-                                          {0}};
-    const struct args_switch switches[] = {{"--skip-drain", &u.skip_drain},
-                                           {"--allow-quorum-loss", &u.allow_quorum_loss},
-                                           {"--allow-module-loss", &u.allow_module_loss},
-                                           {"--no-wait", &u.no_wait},
-                                           {"--yes", &u.yes},
-                                           {"-y", &u.yes},
-                                           {0}};
-    struct args args = {.options = options,
-                        .switches = switches,
-                        .ret_words = u.words,
-                        .max_words = rollback ? 1 : RELEASE_FILES_MAX};
+    struct upgrade u = {.rollback = rollback,
+                        .version = a->flags[FLAG_VERSION],
+                        .selector = a->flags[FLAG_SELECTOR],
+                        .max_unavailable = a->flags[FLAG_MAX_UNAVAILABLE],
+                        .backup = a->flags[FLAG_BACKUP],
+                        .trial_ms = args_duration_ms(a, FLAG_TRIAL, -1),
+                        .drain_ms = args_duration_ms(a, FLAG_DRAIN_TIMEOUT, -1),
+                        .timeout_ms = args_duration_ms(a, FLAG_TIMEOUT, 0),
+                        .skip_drain = a->flags[FLAG_SKIP_DRAIN],
+                        .allow_quorum_loss = a->flags[FLAG_ALLOW_QUORUM_LOSS],
+                        .allow_module_loss = a->flags[FLAG_ALLOW_MODULE_LOSS],
+                        .no_wait = a->flags[FLAG_NO_WAIT],
+                        .yes = a->flags[FLAG_YES]};
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args) || !args_duration("--trial", trial, &u.trial_ms) ||
-        !args_duration("--drain-timeout", drain, &u.drain_ms) ||
-        !args_duration("--timeout", timeout, &u.timeout_ms))
+    session_init(&s, a);
+    if (!args_copy_words(a, RELEASE_FILES_MAX, u.words))
         return 2;
-    if (!rollback && !u.words[0])
-        return args_error("upgrade start requires a RELEASE: a file, or an image in a registry");
     if (rollback)
         u.version = u.words[0];
     const int rc = run(&s, &u, &err);
@@ -434,12 +422,12 @@ static int upgrade_main(bool rollback, int argc, char **argv)
     return session_finish(&s, rc, &err);
 }
 
-int upgrade_start_main(int argc, char **argv)
+int upgrade_start_main(const struct args *a)
 {
-    return upgrade_main(false, argc, argv);
+    return upgrade_main(false, a);
 }
 
-int upgrade_rollback_main(int argc, char **argv)
+int upgrade_rollback_main(const struct args *a)
 {
-    return upgrade_main(true, argc, argv);
+    return upgrade_main(true, a);
 }

@@ -127,22 +127,16 @@ static int print_status(struct session *s, const struct json *upgrade, struct er
     return rc == 0 && cstr_eq(phase_of(upgrade), "Failed") ? explain_failure(upgrade, err) : rc;
 }
 
-int upgrade_status_main(int argc, char **argv)
+int upgrade_status_main(const struct args *a)
 {
-    struct selection wanted = {0};
-    const char *timeout = NULL;
-    int64_t timeout_ms = 0;
-    bool wait = false;
-    const struct args_option options[] = {{"--timeout", &timeout}, {0}};
-    const struct args_switch switches[] = {{"--wait", &wait}, {0}};
-    struct args args = {
-        .options = options, .switches = switches, .ret_words = &wanted.name, .max_words = 1};
+    struct selection wanted = {.name = a->words[0]};
+    const int64_t timeout_ms = args_duration_ms(a, FLAG_TIMEOUT, 0);
+    const bool wait = a->flags[FLAG_WAIT];
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args) || !args_duration("--timeout", timeout, &timeout_ms))
-        return 2;
-    if (timeout && !wait)
-        return args_error("--timeout requires --wait");
+    session_init(&s, a);
+    if (a->flags[FLAG_TIMEOUT] && !wait)
+        return args_error(a, "--timeout requires --wait");
     int rc = session_open(&s, &err);
     if (rc == 0)
         rc = wait ? session_wait(&s, timeout_ms, select_upgrade, &wanted, &err)
@@ -181,24 +175,23 @@ static int set_paused(struct session *s, struct selection *wanted, bool paused, 
     return rc;
 }
 
-static int paused_main(bool paused, int argc, char **argv)
+static int paused_main(bool paused, const struct args *a)
 {
-    struct selection wanted = {0};
+    struct selection wanted = {.name = a->words[0]};
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &(struct args){.ret_words = &wanted.name, .max_words = 1}))
-        return 2;
+    session_init(&s, a);
     return session_finish(&s, set_paused(&s, &wanted, paused, &err), &err);
 }
 
-int upgrade_pause_main(int argc, char **argv)
+int upgrade_pause_main(const struct args *a)
 {
-    return paused_main(true, argc, argv);
+    return paused_main(true, a);
 }
 
-int upgrade_resume_main(int argc, char **argv)
+int upgrade_resume_main(const struct args *a)
 {
-    return paused_main(false, argc, argv);
+    return paused_main(false, a);
 }
 
 static int cancel(struct session *s, struct selection *wanted, bool yes, struct err *err)
@@ -223,15 +216,11 @@ static int cancel(struct session *s, struct selection *wanted, bool yes, struct 
     return 0;
 }
 
-int upgrade_cancel_main(int argc, char **argv)
+int upgrade_cancel_main(const struct args *a)
 {
-    struct selection wanted = {0};
-    bool yes = false;
-    const struct args_switch switches[] = {{"--yes", &yes}, {"-y", &yes}, {0}};
-    struct args args = {.switches = switches, .ret_words = &wanted.name, .max_words = 1};
+    struct selection wanted = {.name = a->words[0]};
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args))
-        return 2;
-    return session_finish(&s, cancel(&s, &wanted, yes, &err), &err);
+    session_init(&s, a);
+    return session_finish(&s, cancel(&s, &wanted, a->flags[FLAG_YES], &err), &err);
 }

@@ -23,8 +23,7 @@ static const char *claim_name(const char *word)
 
 static const char *claims_path(struct session *s, const char *ns, const char *suffix)
 {
-    ns = ns ? ns : s->config.ns[0] ? s->config.ns : "default";
-    return session_path(s, "/api/v1/namespaces/", ns, suffix);
+    return session_path(s, "/api/v1/namespaces/", session_namespace(s, ns), suffix);
 }
 
 static const char *claim_path(struct session *s, const char *ns, const char *name)
@@ -55,21 +54,14 @@ int volume_find(struct session *s, const char *word, const char *ns, struct volu
     return 0;
 }
 
-int volume_export_main(int argc, char **argv)
+int volume_export_main(const struct args *a)
 {
-    const char *words[2] = {0}, *ns = NULL;
-    const struct args_option options[] = {{"--namespace", &ns}, {"-n", &ns}, {0}};
-    bool consistent = false;
-    const struct args_switch switches[] = {{"--consistent", &consistent}, {0}};
-    struct args args = {
-        .options = options, .switches = switches, .ret_words = words, .max_words = 2};
+    const char *const *words = a->words, *ns = a->flags[FLAG_NAMESPACE];
+    const bool consistent = a->flags[FLAG_CONSISTENT];
     struct volume_place volume;
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args))
-        return 2;
-    if (!words[1])
-        return args_error("volume export requires a CLAIM and a FILE");
+    session_init(&s, a);
     int rc = session_open(&s, &err);
     if (rc == 0 && (rc = volume_find(&s, words[0], ns, &volume, &err)) == 0)
         rc = repair_download(&s, volume.node, volume.path, words[1],
@@ -273,28 +265,21 @@ static int import_archive(struct session *s, struct import *i, struct err *err)
     return rc;
 }
 
-int volume_import_main(int argc, char **argv)
+int volume_import_main(const struct args *a)
 {
-    struct import i = {0};
-    const struct args_option options[] = {{"--namespace", &i.ns},
-                                          {"-n", &i.ns},
-                                          {"--node", &i.node},
-                                          {"--size", &i.size},
-                                          {"--storage-class", &i.class_name},
-                                          {"--strip-components", &i.strip},
-                                          {0}};
-    const struct args_switch switches[] = {
-        {"--yes", &i.yes}, {"-y", &i.yes}, {"--allow-incomplete", &i.allow_incomplete}, {0}};
-    struct args args = {
-        .options = options, .switches = switches, .ret_words = i.words, .max_words = 2};
+    struct import i = {.words = {a->words[0], a->words[1]},
+                       .ns = a->flags[FLAG_NAMESPACE],
+                       .node = a->flags[FLAG_NODE],
+                       .size = a->flags[FLAG_SIZE],
+                       .class_name = a->flags[FLAG_STORAGE_CLASS],
+                       .strip = a->flags[FLAG_STRIP_COMPONENTS],
+                       .yes = a->flags[FLAG_YES],
+                       .allow_incomplete = a->flags[FLAG_ALLOW_INCOMPLETE]};
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args))
-        return 2;
-    if (!i.words[1])
-        return args_error("volume import requires a CLAIM and a FILE");
+    session_init(&s, a);
     if (i.strip && volume_import_parse_strip(str_of(i.strip), &(unsigned){0}, &err) < 0)
-        return args_error("%s", err.text);
+        return args_error(a, "%s", err.text);
     int rc = session_open(&s, &err);
     if (rc == 0 && (rc = input_open(i.words[1], &i.archive.fd, &i.archive.size_bytes, &err)) == 0) {
         rc = import_archive(&s, &i, &err);

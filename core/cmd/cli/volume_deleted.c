@@ -17,20 +17,14 @@ struct deleted {
     const char *node_name, *path, *name;
 };
 
-static const char *default_namespace(const struct session *s)
-{
-    return s->config.ns[0] ? s->config.ns : "default";
-}
-
 static bool matches(const struct session *s, const struct deleted *d, const struct json *record)
 {
     const char *name = strrchr(record->key.p, '/');
     const struct str word = str_of(d->word);
     if (!name || str_starts(word, STR("pv/")))
         return name && cstr_eq(name + 1, d->word + strlen("pv/"));
-    return cstr_eq(json_path_cstr(record, "claim"),
-                   d->word + (str_starts(word, STR("pvc/")) ? strlen("pvc/") : 0)) &&
-           cstr_eq(json_path_cstr(record, "namespace"), d->ns ? d->ns : default_namespace(s));
+    return cstr_eq(json_path_cstr(record, "claim"), d->word) &&
+           cstr_eq(json_path_cstr(record, "namespace"), session_namespace(s, d->ns));
 }
 
 static int find(struct session *s, struct deleted *d, struct err *err)
@@ -230,7 +224,7 @@ static int undelete(struct session *s, struct undelete *u, struct err *err)
     u->claim = u->claim ? u->claim : json_path_cstr(record, "claim");
     u->size = u->size ? u->size : json_path_cstr(record, "capacity");
     u->ns = u->volume.ns ? u->volume.ns : json_path_cstr(record, "namespace");
-    u->ns = u->ns[0] ? u->ns : default_namespace(s);
+    u->ns = u->ns[0] ? u->ns : session_namespace(s, NULL);
     if (!u->claim[0] || !u->size[0])
         return err_set(err, E_INVALID, "the claim of %s is unknown: give --to and --size",
                        u->volume.word);
@@ -250,21 +244,14 @@ static int undelete(struct session *s, struct undelete *u, struct err *err)
     return 0;
 }
 
-int volume_undelete_main(int argc, char **argv)
+int volume_undelete_main(const struct args *a)
 {
-    struct undelete u = {0};
-    const struct args_option options[] = {{"--namespace", &u.volume.ns},
-                                          {"-n", &u.volume.ns},
-                                          {"--to", &u.claim},
-                                          {"--size", &u.size},
-                                          {0}};
-    struct args args = {.options = options, .ret_words = &u.volume.word, .max_words = 1};
+    struct undelete u = {.volume = {.word = a->words[0], .ns = a->flags[FLAG_NAMESPACE]},
+                         .claim = a->flags[FLAG_TO],
+                         .size = a->flags[FLAG_SIZE]};
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args))
-        return 2;
-    if (!u.volume.word)
-        return args_error("volume undelete requires a CLAIM");
+    session_init(&s, a);
     const int rc = find(&s, &u.volume, &err);
     return session_finish(&s, rc < 0 ? rc : undelete(&s, &u, &err), &err);
 }
@@ -286,20 +273,12 @@ static int purge(struct session *s, const struct deleted *d, bool yes, struct er
     return rc;
 }
 
-int volume_purge_main(int argc, char **argv)
+int volume_purge_main(const struct args *a)
 {
-    struct deleted d = {0};
-    bool yes = false;
-    const struct args_option options[] = {{"--namespace", &d.ns}, {"-n", &d.ns}, {0}};
-    const struct args_switch switches[] = {{"--yes", &yes}, {"-y", &yes}, {0}};
-    struct args args = {
-        .options = options, .switches = switches, .ret_words = &d.word, .max_words = 1};
+    struct deleted d = {.word = a->words[0], .ns = a->flags[FLAG_NAMESPACE]};
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args))
-        return 2;
-    if (!d.word)
-        return args_error("volume purge requires a CLAIM");
+    session_init(&s, a);
     const int rc = find(&s, &d, &err);
-    return session_finish(&s, rc < 0 ? rc : purge(&s, &d, yes, &err), &err);
+    return session_finish(&s, rc < 0 ? rc : purge(&s, &d, a->flags[FLAG_YES], &err), &err);
 }

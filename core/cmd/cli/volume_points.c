@@ -194,22 +194,22 @@ static int report_gaps(struct session *s, const struct points *p, struct err *er
     return 0;
 }
 
-int volume_points_main(int argc, char **argv)
+int volume_points_main(const struct args *a)
 {
-    struct points p = {0};
-    const struct args_option options[] = {{"--from", &p.backup}, {"--source-node", &p.source_node},
-                                          {"--node", &p.node},   {"--namespace", &p.ns},
-                                          {"-n", &p.ns},         {0}};
-    struct args args = {.options = options, .ret_words = p.words, .max_words = 1};
+    static const enum flag not_empty[] = {FLAG_FROM, FLAG_SOURCE_NODE, FLAG_NODE, FLAG_NAMESPACE,
+                                          FLAG_NONE};
+    struct points p = {.words = {a->words[0]},
+                       .backup = a->flags[FLAG_FROM],
+                       .node = a->flags[FLAG_NODE],
+                       .source_node = a->flags[FLAG_SOURCE_NODE]};
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args) || !args_refuse_empty(&args))
+    session_init(&s, a);
+    if (!args_refuse_empty(a, not_empty))
         return 2;
-    if (!p.words[0])
-        return args_error("volume points requires a CLAIM");
     int rc = session_open(&s, &err);
-    if (rc == 0 && !p.ns)
-        p.ns = s.config.ns[0] ? s.config.ns : "default";
+    if (rc == 0)
+        p.ns = session_namespace(&s, a->flags[FLAG_NAMESPACE]);
     if (rc == 0 && (rc = find_sources(&s, &p, &err)) == 0)
         rc = query_sources(&s, &p, &err);
     if (rc == 0 && (rc = print_points(&s, &p, &err)) == 0)

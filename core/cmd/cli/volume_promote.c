@@ -122,21 +122,17 @@ static int promote(struct session *s, struct promotion *p, struct err *err)
     return rc;
 }
 
-int volume_promote_main(int argc, char **argv)
+int volume_promote_main(const struct args *a)
 {
-    struct promotion p = {.timeout_ms = DEFAULT_TIMEOUT_MS};
-    const char *timeout = NULL;
-    const struct args_option options[] = {
-        {"--namespace", &p.ns}, {"-n", &p.ns}, {"--node", &p.node}, {"--timeout", &timeout}, {0}};
-    const struct args_switch switches[] = {{"--yes", &p.yes}, {"-y", &p.yes}, {0}};
-    struct args args = {
-        .options = options, .switches = switches, .ret_words = &p.word, .max_words = 1};
+    struct promotion p = {.word = a->words[0],
+                          .ns = a->flags[FLAG_NAMESPACE],
+                          .node = a->flags[FLAG_NODE],
+                          .yes = a->flags[FLAG_YES],
+                          .timeout_ms = args_duration_ms(a, FLAG_TIMEOUT, DEFAULT_TIMEOUT_MS)};
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args) ||
-        !args_duration("--timeout", timeout, &p.timeout_ms))
-        return 2;
-    if (!p.word || !p.node)
-        return args_error("volume promote requires a CLAIM and --node");
+    session_init(&s, a);
+    if (!p.node)
+        return args_error(a, "volume promote requires --node NODE");
     return session_finish(&s, promote(&s, &p, &err), &err);
 }

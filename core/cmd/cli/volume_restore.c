@@ -341,50 +341,56 @@ static int describe(struct arena *a, struct restore *r, struct err *err)
 }
 
 /* Nonzero after a message. */
-static int check_flags(const struct restore *r)
+static int check_flags(const struct args *a, const struct restore *r)
 {
     const bool creates = r->claim.node || r->claim.size || r->claim.class_name;
     const bool selects = r->backup_name || r->time || r->snapshot || r->source || r->source_node;
     if (r->undo && (selects || creates || r->path || !r->words[0] == !r->all))
-        return args_error("--undo takes either a CLAIM or --all, and no flag that selects a "
-                          "backup or creates a claim");
+        return args_error(a, "--undo takes either a CLAIM or --all, and no flag that selects a "
+                             "backup or creates a claim");
     if (!r->undo && (!r->backup_name || !r->words[0] == !r->all))
-        return args_error("volume restore requires --from BACKUP, and either a CLAIM or --all");
+        return args_error(a, "volume restore requires --from BACKUP, and either a CLAIM or --all");
     if (r->all && (r->path || r->source || creates))
-        return args_error("--all restores whole volumes into their existing claims");
+        return args_error(a, "--all restores whole volumes into their existing claims");
     if (r->snapshot && (r->all || r->time))
-        return args_error("--snapshot names one claim's backup, so it excludes --all and --time");
+        return args_error(a,
+                          "--snapshot names one claim's backup, so it excludes --all and --time");
     if (r->snapshot && strlen(r->snapshot) < POINT_SHORT_ID_DIGITS)
-        return args_error("--snapshot requires at least %d digits, as keelson volume points prints",
+        return args_error(a,
+                          "--snapshot requires at least %d digits, as keelson volume points prints",
                           POINT_SHORT_ID_DIGITS);
     return 0;
 }
 
-int volume_restore_main(int argc, char **argv)
+int volume_restore_main(const struct args *a)
 {
-    struct restore r = {0};
-    enum { MAY_BE_EMPTY = 4 }; /* the first options: scripts for 0.4.0 omit them that way */
-    const struct args_option options[] = {
-        {"--source", &r.source},      {"--source-node", &r.source_node},
-        {"--node", &r.claim.node},    {"--storage-class", &r.claim.class_name},
-        {"--from", &r.backup_name},   {"--time", &r.time},
-        {"--snapshot", &r.snapshot},  {"--path", &r.path},
-        {"--namespace", &r.claim.ns}, {"-n", &r.claim.ns},
-        {"--size", &r.claim.size},    {0}};
-    const struct args_switch switches[] = {
-        {"--all", &r.all}, {"--undo", &r.undo}, {"--dry-run", &r.dry_run},
-        {"--yes", &r.yes}, {"-y", &r.yes},      {0}};
-    struct args args = {
-        .options = options, .switches = switches, .ret_words = r.words, .max_words = 1};
-    const struct args strict = {
-        .options = options + MAY_BE_EMPTY, .ret_words = r.words, .max_words = 1};
+    static const enum flag not_empty[] = {FLAG_FROM,      FLAG_TIME, FLAG_SNAPSHOT, FLAG_PATH,
+                                          FLAG_NAMESPACE, FLAG_SIZE, FLAG_NONE};
+    struct restore r = {.words = {a->words[0]},
+                        .backup_name = a->flags[FLAG_FROM],
+                        .time = a->flags[FLAG_TIME],
+                        .snapshot = a->flags[FLAG_SNAPSHOT],
+                        .path = a->flags[FLAG_PATH],
+                        .source = a->flags[FLAG_SOURCE],
+                        .source_node = a->flags[FLAG_SOURCE_NODE],
+                        .claim = {.ns = a->flags[FLAG_NAMESPACE],
+                                  .node = a->flags[FLAG_NODE],
+                                  .size = a->flags[FLAG_SIZE],
+                                  .class_name = a->flags[FLAG_STORAGE_CLASS]},
+                        .all = a->flags[FLAG_ALL],
+                        .undo = a->flags[FLAG_UNDO],
+                        .dry_run = a->flags[FLAG_DRY_RUN],
+                        .yes = a->flags[FLAG_YES]};
+    /* Scripts for 0.4.0 omit these by an empty value. */
+    const char **const optional[] = {&r.source, &r.source_node, &r.claim.node, &r.claim.class_name};
     struct session s;
     struct err err = {0};
-    if (!session_parse(&s, argc, argv, &args) || !args_refuse_empty(&strict) || check_flags(&r))
+    session_init(&s, a);
+    if (!args_refuse_empty(a, not_empty) || check_flags(a, &r))
         return 2;
-    for (const struct args_option *o = options; o < strict.options; o++)
-        if (cstr_eq(*o->ret_value, ""))
-            *o->ret_value = NULL;
+    for (size_t i = 0; i < sizeof optional / sizeof optional[0]; i++)
+        if (cstr_eq(*optional[i], ""))
+            *optional[i] = NULL;
     int rc = session_open(&s, &err);
     if (rc == 0 && (rc = describe(s.arena, &r, &err)) == 0)
         rc = restore_find_targets(&s, &r, &err);

@@ -102,7 +102,7 @@ static int find_named(struct search *x, struct err *err)
 {
     struct session *s = x->session;
     const struct restore *r = x->restore;
-    const char *usual = s->config.ns[0] ? s->config.ns : "default";
+    const char *usual = session_namespace(s, NULL);
     const char *ns = r->claim.ns ? r->claim.ns : usual;
     const char *claims = session_path(s, "/api/v1/namespaces/", ns, "/persistentvolumeclaims/");
     struct json *claim = NULL;

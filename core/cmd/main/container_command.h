@@ -2,6 +2,8 @@
 #ifndef MAIN_CONTAINER_COMMAND_H
 #define MAIN_CONTAINER_COMMAND_H
 
-int container_start_main(int argc, char **argv);
+#include "cmd/cli/args.h"
+
+int container_start_main(const struct args *a);
 
 #endif

@@ -449,26 +449,23 @@ static int open_all(struct host *h, const char *data, struct err *err)
     return supervisor_init(&h->sup, &o, err);
 }
 
-static int parse(struct host *h, int argc, char **argv, const char **ret_data)
+static int parse(struct host *h, const struct args *a, const char **ret_data)
 {
-    const char *data = NULL, *role = NULL, *listen = NULL, *peers = NULL, *etcd = NULL, *rescue = NULL;
-    const struct args_option options[] = {
-        {"--data", &data},         {"--role", &role},       {"--listen", &listen},
-        {"--config", &h->config},  {"--join", &h->join},    {"--token", &h->token},
-        {"--ca-hash", &h->ca_hash}, {"--join-role", &h->join_role}, {"--peer-listen", &peers},
-        {"--etcd-listen", &etcd},   {"--restore", &h->restore}, {"--tpm", &h->tpm},
-        {"--rescue-listen", &rescue}, {"--disable", &h->disable}, {NULL, NULL}};
-    const char *service_flags = getenv("KEELSON_FLAGS");
-    if (!args_parse(argc, argv, options, NULL))
-        return service_flags && strstr(service_flags, "--data")
-                   ? args_error("remove --data from KEELSON_FLAGS in /etc/default/keelson; to use another disk, make "
-                                "/var/lib/keelson a symbolic link")
-                   : 2;
+    const char *data = a->flags[FLAG_DATA], *role = a->flags[FLAG_ROLE], *listen = a->flags[FLAG_LISTEN];
+    const char *peers = a->flags[FLAG_PEER_LISTEN], *etcd = a->flags[FLAG_ETCD_LISTEN], *rescue = a->flags[FLAG_RESCUE_LISTEN];
+    h->config = a->flags[FLAG_CONFIG];
+    h->join = a->flags[FLAG_JOIN];
+    h->token = a->flags[FLAG_TOKEN];
+    h->ca_hash = a->flags[FLAG_CA_HASH];
+    h->join_role = a->flags[FLAG_JOIN_ROLE];
+    h->restore = a->flags[FLAG_RESTORE];
+    h->tpm = a->flags[FLAG_TPM];
+    h->disable = a->flags[FLAG_DISABLE];
     if (!data)
-        return args_error("run requires --data DIR");
+        return args_error(a, "run requires --data DIR");
     h->role = role ? config_choice(CONFIG_CHOICES("all", "control", "node"), str_of(role)) : NULL;
     if (role && !h->role)
-        return args_error("--role '%s': expected all, control or node", role);
+        return args_error(a, "--role '%s': expected all, control or node", role);
     if (!role || strcmp(h->role, "all") == 0)
         h->on = ROLE_ON_CONTROL | ROLE_ON_NODE;
     else if (strcmp(h->role, "control") == 0)
@@ -476,20 +473,20 @@ static int parse(struct host *h, int argc, char **argv, const char **ret_data)
     else
         h->on = ROLE_ON_NODE;
     if (listen && (net_addr_parse(str_of(listen), true, &h->start.listen) < 0 || !h->start.listen.port))
-        return args_error("--listen '%s': expected ADDRESS:PORT", listen);
+        return args_error(a, "--listen '%s': expected ADDRESS:PORT", listen);
     if (peers && (net_addr_parse(str_of(peers), true, &h->start.peers) < 0 || !h->start.peers.port))
-        return args_error("--peer-listen '%s': expected ADDRESS:PORT", peers);
+        return args_error(a, "--peer-listen '%s': expected ADDRESS:PORT", peers);
     if (rescue && (net_addr_parse(str_of(rescue), true, &h->rescue) < 0 || !h->rescue.port))
-        return args_error("--rescue-listen '%s': expected ADDRESS:PORT", rescue);
+        return args_error(a, "--rescue-listen '%s': expected ADDRESS:PORT", rescue);
     if (etcd && !config_etcd_ok(str_of(etcd), &h->etcd))
-        return args_error("--etcd-listen '%s': expected ADDRESS:PORT of this host alone (127.0.0.1:2379): etcd's API "
+        return args_error(a, "--etcd-listen '%s': expected ADDRESS:PORT of this host alone (127.0.0.1:2379): etcd's API "
                           "here has neither TLS nor authentication", etcd);
     h->etcd_flag = etcd;
     *ret_data = data;
     return 0;
 }
 
-int host_run(int argc, char **argv, host_kubeconfig_fn *on_kubeconfig, host_change_fn *on_change)
+int host_run(const struct args *a, host_kubeconfig_fn *on_kubeconfig, host_change_fn *on_change)
 {
     static struct host host; /* the supervisor's buffers are too much for a stack */
     struct host *h = &host;
@@ -499,7 +496,7 @@ int host_run(int argc, char **argv, host_kubeconfig_fn *on_kubeconfig, host_chan
     h->start.listen = loopback;
     h->on_kubeconfig = on_kubeconfig;
     h->on_change = on_change;
-    int status = parse(h, argc, argv, &data);
+    int status = parse(h, a, &data);
     if (status)
         return status;
     struct err no_users = {0};
@@ -507,8 +504,8 @@ int host_run(int argc, char **argv, host_kubeconfig_fn *on_kubeconfig, host_chan
     h->start.with_node = h->on & ROLE_ON_NODE;
     h->start.with_control = h->on & ROLE_ON_CONTROL;
     if (h->start.with_node && !h->start.root)
-        return geteuid() ? args_error("running a node requires root; --role control does not")
-                         : args_error("running a node requires root's privileges, but %s; --role control does not", no_users.text);
+        return geteuid() ? args_error(a, "running a node requires root; --role control does not")
+                         : args_error(a, "running a node requires root's privileges, but %s; --role control does not", no_users.text);
     log_init("keelson", 2, LOG_INFO);
     if (!h->start.root && geteuid() == 0)
         log_info("all processes run as user 0, without capabilities: %s", no_users.text);
@@ -527,13 +524,13 @@ int host_run(int argc, char **argv, host_kubeconfig_fn *on_kubeconfig, host_chan
     return rc < 0 ? 1 : h->status;
 }
 
-int host_main(int argc, char **argv)
+int host_main(const struct args *a)
 {
     struct err err = {0};
-    const int status = host_run(argc, argv, NULL, NULL);
+    const int status = host_run(a, NULL, NULL);
     if (status != HOST_AGAIN)
         return status;
-    if (spawn_replace_self("run", argc, argv, &err) < 0)
+    if (spawn_replace_self("run", a->argc, a->argv, &err) < 0)
         fprintf(stderr, "keelson: %s\n", err.text);
     return 1;
 }

@@ -1,15 +1,12 @@
 /* The program: a role when init started it, init when it is process 1, else its command line. */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/auxv.h>
 
 #include "lib/base/sanitizer.h"
 #include "lib/base/str.h"
-#include "lib/base/version.h"
-#include "cmd/cli/args.h"
 #include "cmd/cli/cli.h"
-#include "cmd/cli/commands.h"
-#include "cmd/cli/envtest.h"
 #include "machine/init/kernel_entry.h"
 #include "kernel-glue/abi/inherited.h"
 #include "cmd/main/container_command.h"
@@ -28,55 +25,8 @@ const char *__asan_default_options(void)
 }
 #endif
 
-static int version_main(int argc, char **argv)
-{
-    if (argc > 0)
-        return args_error("unexpected argument '%s'", argv[0]);
-    printf("keelson %s\n", keelson_version);
-    return 0;
-}
-
-/* The others are in core/cli/commands.c. */
-static const struct cli_command commands[] = {
-    {"run", "", host_main, "--data DIR [FLAG...]",
-     "Runs Kubernetes on this host, as one supervised process tree, until SIGTERM.\n"
-     "Writes DIR/admin.kubeconfig for kubectl.\n"
-     "  --data DIR                data directory; created if missing\n"
-     "  --role ROLE               all (default), control or node; control does not need root\n"
-     "  --config FILE             path of keelson.yaml; flags take precedence\n"
-     "  --disable NAME[,...]      built-in parts and controllers to turn off, such as dns\n"
-     "  --listen ADDR:PORT        API server address (default 127.0.0.1:6443: this host and its pods)\n"
-     "  --peer-listen ADDR:PORT   address for other control plane nodes (default: none)\n"
-     "  --etcd-listen ADDR:PORT   serve the etcd v3 API on this loopback address\n"
-     "  --rescue-listen ADDR:PORT serve logs and accept a keelson.yaml here, without the API\n"
-     "  --restore FILE            backup to restore if the data directory is empty\n"
-     "  --tpm PATH                TPM device or swtpm socket that seals the encryption key\n"
-     "                            (default /dev/tpmrm0, if present)\n"
-     "To join an existing cluster:\n"
-     "  --token ID.SECRET         bootstrap token\n"
-     "  --join HOST:PORT[,...]    API servers to join (default: discovered by mDNS)\n"
-     "  --ca-hash sha256:HEX      hash of the CA's public key (default: trust the token's signature)\n"
-     "  --join-role ROLE          worker (default) or control-plane"},
-    {"container", "start", container_start_main, "[FLAG...]",
-     "In the container image: runs a cluster. It takes the flags of run, except for the data directory."},
-    {"container", "wait", container_wait_main, "",
-     "In the container image: waits until the cluster is ready and its kubeconfig is written."},
-    {"migrate", "", migrate_main, "DISK | --node [FLAG...]",
-     "Brings a disk or disk image of release 0.1.0 to this release, with its data.\n"
-     "  --node                    in a privileged pod: migrate the pod's node, and restart it\n"
-     "  --attempt ID              do not repeat a failed migration that had this ID\n"
-     "  --from DIR                output of image/mkmigration (default: this program's directory)\n"
-     "  --dry-run                 check everything, and write nothing"},
-    {"envtest", "", envtest_command, "[--dir DIR]",
-     "Prints a directory with etcd, kube-apiserver and kubectl for controller-runtime's envtest:\n"
-     "export KUBEBUILDER_ASSETS=$(keelson envtest)\n"
-     "  --dir DIR                 where to make these links (default: below ~/.cache/keelson)"},
-    {"oci", "", oci_cli_main, "[OPTION...] COMMAND [ARGUMENT...]",
-     "A runc-compatible OCI runtime; also selected by invoking this program as runc.\n"
-     "keelson oci help lists its commands."},
-    {"version", "", version_main, "", "Prints the version."},
-    {0},
-};
+static cli_command_fn *const commands[CLI_EXTERNALS] = {
+    [CLI_RUN] = host_main, [CLI_CONTAINER_START] = container_start_main, [CLI_MIGRATE] = migrate_main};
 
 int main(int argc, char **argv)
 {
@@ -93,9 +43,14 @@ int main(int argc, char **argv)
     inherited_reset(cstr_eq(verb, "run") ? INHERITED_NODE : cstr_eq(verb, "oci") ? INHERITED_OCI_RUNTIME : INHERITED_COMMAND);
     if (runc)
         return oci_cli_main(argc - 1, argv + 1);
-    if (argc > 3 && strcmp(argv[1], "oci") == 0) /* a --help may be meant for a program in a container */
+    /* A later --help may be meant for a program in a container. */
+    if (cstr_eq(verb, "oci") && !(argc == 3 && (cstr_eq(argv[2], "--help") || cstr_eq(argv[2], "-h"))))
         return oci_cli_main(argc - 2, argv + 2);
-    if (argc > 1 && strcmp(argv[1], "--version") == 0)
-        return version_main(0, NULL);
-    return cli_main(commands, argc - 1, argv + 1);
+    if (cstr_eq(verb, "--version"))
+        return cli_main(commands, 1, (char *[]){argv[1] + 2});
+    status = cli_main(commands, argc - 1, argv + 1);
+    if (status == 2 && cstr_eq(verb, "run") && strstr(getenv("KEELSON_FLAGS") ?: "", "--data"))
+        fputs("keelson: remove --data from KEELSON_FLAGS in /etc/default/keelson; to use another disk, make "
+              "/var/lib/keelson a symbolic link\n", stderr);
+    return status;
 }

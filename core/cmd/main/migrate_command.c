@@ -6,7 +6,6 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "cmd/cli/args.h"
 #include "drivers/boot/sysfs.h"
 #include "drivers/install/raw_disk.h"
 #include "drivers/install/running_node.h"
@@ -113,20 +112,18 @@ static int run(const struct request *r, struct err *err)
     return running_node_restart(err);
 }
 
-int migrate_main(int argc, char **argv)
+int migrate_main(const struct args *a)
 {
-    struct request r = {0};
+    const struct request r = {.disk = a->words[0],
+                              .from = a->flags[FLAG_FROM],
+                              .attempt = a->flags[FLAG_ATTEMPT],
+                              .node = a->flags[FLAG_NODE],
+                              .dry_run = a->flags[FLAG_DRY_RUN]};
     struct err err = {0};
-    const struct args_option options[] = {{"--from", &r.from}, {"--attempt", &r.attempt}, {0}};
-    const struct args_switch switches[] = {{"--node", &r.node}, {"--dry-run", &r.dry_run}, {0}};
-    const struct args args = {
-        .options = options, .switches = switches, .ret_words = &r.disk, .max_words = 1};
-    if (!args_parse_all(argc, argv, &args))
-        return 2;
     if (r.node == (r.disk != NULL))
-        return args_error("migrate needs either a disk, a disk image or --node");
+        return args_error(a, "migrate needs either a disk, a disk image or --node");
     if (r.attempt && (!r.attempt[0] || strlen(r.attempt) > NAME_MAX))
-        return args_error("--attempt needs an ID of 1 to %d characters", NAME_MAX);
+        return args_error(a, "--attempt needs an ID of 1 to %d characters", NAME_MAX);
     if (run(&r, &err) == 0)
         return 0;
     fprintf(stderr, "keelson: %s\n", err.text);

@@ -2,6 +2,8 @@
 #ifndef MAIN_MIGRATE_COMMAND_H
 #define MAIN_MIGRATE_COMMAND_H
 
-int migrate_main(int argc, char **argv);
+#include "cmd/cli/args.h"
+
+int migrate_main(const struct args *a);
 
 #endif

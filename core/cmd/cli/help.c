@@ -1,0 +1,151 @@
+/* See help.h. Also `keelson help`, `options` and `version`. */
+#include "cmd/cli/help.h"
+
+#include "cmd/cli/commands.h"
+#include "cmd/cli/suggestion.h"
+#include "cmd/cli/terminal.h"
+#include "lib/base/version.h"
+
+enum { WIDTH = 80, COMMAND_COLUMN = 20, FLAG_COLUMN = 30 };
+
+/* column: where the line stands. The text begins at `indent`, on a new line if that is passed. */
+static void print_wrapped(FILE *to, int column, int indent, struct str text)
+{
+    bool first = true;
+    for (struct str word; str_split(&text, ' ', &word); first = false) {
+        if (first ? indent && column + 2 > indent : column + 1 + (int)word.n > WIDTH) {
+            fputc('\n', to);
+            column = 0;
+        }
+        column += fprintf(to, "%*s" STR_FMT, first || !column ? (indent ? indent - column : 0) : 1,
+                          "", STR_ARG(word));
+    }
+    fputc('\n', to);
+}
+
+static void print_lines(FILE *to, const char *heading, const char *prefix, const char *lines)
+{
+    if (lines)
+        fprintf(to, "\n%s:\n", heading);
+    for (struct str rest = str_of(lines), line; str_split(&rest, '\n', &line);)
+        fprintf(to, "  %s" STR_FMT "\n", prefix, STR_ARG(line));
+}
+
+static void print_commands(FILE *to, const struct cli_command *parent)
+{
+    const char *heading = "Commands";
+    for (const struct cli_command *c = cli_next(NULL); c; c = cli_next(c)) {
+        const char *word = cli_word_below(parent, c);
+        if (!parent && !c->name[0])
+            heading = c->summary;
+        if (!word)
+            continue;
+        if (heading)
+            fprintf(to, "\n%s:\n", heading);
+        heading = NULL;
+        print_wrapped(to, fprintf(to, "  %s", word), COMMAND_COLUMN, str_of(c->summary));
+    }
+}
+
+static void print_flags(FILE *to, const struct cli_command *c)
+{
+    struct cli_command own = *c;
+    const struct cli_flag *f;
+    const char *heading = "\nFlags:\n";
+    own.cluster = false;
+    for (size_t i = 0; (f = cli_flag_at(&own, i)); i++) {
+        const char letter = cli_flag_letter(f->id);
+        if (!f->help)
+            continue;
+        fputs(heading, to);
+        heading = "";
+        int column = letter ? fprintf(to, "  -%c, ", letter) : fprintf(to, "      ");
+        column += fprintf(to, "%s%s%s", cli_flag_name(f->id), f->value ? " " : "",
+                          f->value ? f->value : "");
+        print_wrapped(to, column, FLAG_COLUMN, str_of(f->help));
+    }
+    if (c->cluster)
+        fputs("\nFor the flags that select a cluster, see keelson options.\n", to);
+}
+
+void help_print(FILE *to, const struct cli_command *c)
+{
+    if (!c) {
+        fputs("Keelson is a Kubernetes node as an appliance. This program sets up and operates\n"
+              "its clusters.\n\nUsage:\n  keelson COMMAND [ARGUMENT...] [FLAG...]\n",
+              to);
+        print_commands(to, NULL);
+        fputs("\nFor a command's flags and examples, run keelson COMMAND --help.\n", to);
+        return;
+    }
+    print_wrapped(to, fprintf(to, "keelson %s - ", c->name), 0, str_of(c->summary));
+    for (struct str rest = str_of(c->details), paragraph; str_split(&rest, '\n', &paragraph);) {
+        fputc('\n', to);
+        print_wrapped(to, 0, 0, paragraph);
+    }
+    const char *arguments = c->examples ? c->arguments : "COMMAND";
+    fprintf(to, "\nUsage:\n  keelson %s%s%s%s%s%s\n", c->name, arguments ? " " : "",
+            arguments ? arguments : "", c->required ? " " : "", c->required ? c->required : "",
+            c->flags || c->shared || c->report ? " [FLAG...]" : "");
+    print_commands(to, c);
+    print_lines(to, "Examples", "", c->examples);
+    print_flags(to, c);
+    print_lines(to, "Manual", "docs/", c->manual);
+}
+
+static bool is_kubectl_command(const char *word)
+{
+    struct str rest = STR("get describe apply create delete edit exec drain cordon uncordon top"),
+               verb;
+    while (str_split(&rest, ' ', &verb))
+        if (str_is(verb, word))
+            return true;
+    return false;
+}
+
+int help_reject_command(const struct args *a, const char *word)
+{
+    struct suggestion s = {.typed = str_of(word)};
+    if (!a->command && is_kubectl_command(word))
+        return args_error(a, "unknown command '%s'; for Kubernetes objects, use kubectl %s", word,
+                          word);
+    for (const struct cli_command *c = cli_next(NULL); c; c = cli_next(c)) {
+        const char *below = cli_word_below(a->command, c), *space = strchr(c->name, ' ');
+        if (below)
+            suggestion_offer(&s, below, below);
+        else if (!a->command && space && cstr_eq(space + 1, word))
+            suggestion_offer(&s, word, c->name);
+    }
+    return args_error(a, "unknown command '%s'%s", word, suggestion_text(&s));
+}
+
+int help_main(const struct args *a)
+{
+    struct args topic = {0};
+    for (const char **word = a->words; *word; word++) {
+        const struct cli_command *c = cli_find(topic.command, *word);
+        if (!c && (!topic.command || !topic.command->examples))
+            return help_reject_command(&topic, *word);
+        topic.command = c ? c : topic.command;
+    }
+    help_print(stdout, topic.command);
+    for (const struct cli_command *c = cli_next(NULL); c && a->flags[FLAG_ALL]; c = cli_next(c))
+        if (topic.command ? cli_word_below(topic.command, c) != NULL : c->name[0]) {
+            putchar('\n');
+            help_print(stdout, c);
+        }
+    return terminal_exit_status(0, NULL);
+}
+
+int options_main(const struct args *a)
+{
+    help_print(stdout, a->command);
+    return terminal_exit_status(0, NULL);
+}
+
+int version_main(const struct args *a)
+{
+    (void)a;
+    printf("keelson %s\n", keelson_version);
+    return terminal_exit_status(0, NULL);
+}
