@@ -44,7 +44,6 @@ static int open_copy(const struct replica_job *job, bool create, struct replica_
 
 /* ---- reading ---- */
 
-/* DRBD does not flush the blocks that a resynchronization has written. */
 static int read_generation(const struct replica_job *job, const struct replica_copy *copy,
                            uint64_t *ret_generation)
 {

@@ -239,12 +239,20 @@ static int prepare_metadata(const struct replica_job *job, const struct replica_
                : 0;
 }
 
+/* DRBD takes a block for copied once the peer has written it, without a flush during a
+ * resynchronization, and otherwise even if the flush fails. So no write may stay in a cache. */
 static int attach(const struct replica_job *job, const struct replica_copy *copy)
 {
     CLEANUP_FD int metadata_fd = -1, data_fd = -1;
     const unsigned metadata = loop_number(job, REPLICA_METADATA),
                    data = loop_number(job, REPLICA_DATA);
     int rc;
+    for (int i = 0; i < REPLICA_FILES; i++)
+        if (path_make_synchronous(copy->fds[i]) < 0)
+            return err_set_errno(job->err,
+                                 "cannot make the writes to a copy in %s synchronous, which needs "
+                                 "ext4, XFS or Btrfs",
+                                 job->call->directory);
     if (loop_device_open(metadata, copy->fds[REPLICA_METADATA], &metadata_fd) < 0 ||
         loop_device_open(data, copy->fds[REPLICA_DATA], &data_fd) < 0)
         return err_set_errno(job->err, "cannot set up /dev/loop%u and /dev/loop%u", metadata, data);

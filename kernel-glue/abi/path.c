@@ -362,11 +362,23 @@ int path_exchange(int dir_fd, const char *a, const char *b)
     return syscall(SYS_renameat2, dir_fd, a, dir_fd, b, RENAME_EXCHANGE) < 0 ? -err_from_errno(errno) : 0;
 }
 
-void path_disable_copy_on_write(int dir_fd)
+static int add_flag(int fd, int flag)
 {
     int flags = 0;
-    if (syscall(SYS_ioctl, dir_fd, FS_IOC_GETFLAGS, &flags) < 0 || flags & FS_NOCOW_FL)
-        return;
-    flags |= FS_NOCOW_FL;
-    syscall(SYS_ioctl, dir_fd, FS_IOC_SETFLAGS, &flags);
+    if (syscall(SYS_ioctl, fd, FS_IOC_GETFLAGS, &flags) < 0)
+        return -err_from_errno(errno);
+    if (flags & flag)
+        return 0;
+    flags |= flag;
+    return syscall(SYS_ioctl, fd, FS_IOC_SETFLAGS, &flags) < 0 ? -err_from_errno(errno) : 0;
+}
+
+void path_disable_copy_on_write(int dir_fd)
+{
+    add_flag(dir_fd, FS_NOCOW_FL);
+}
+
+int path_make_synchronous(int fd)
+{
+    return add_flag(fd, FS_SYNC_FL);
 }

@@ -63,5 +63,8 @@ const char *path_of_fd(int fd, char ret_text[PATH_FD_TEXT]);
 int path_exchange(int dir_fd, const char *a, const char *b) MUST_CHECK;
 /* On Btrfs, files made in the directory from now on are overwritten in place. Elsewhere nothing. */
 void path_disable_copy_on_write(int dir_fd);
+/* As `chattr +S`: each write to the file is on stable storage when it ends. Unlike O_DSYNC, that
+ * also holds for the writes of a loop device. Sets errno. */
+int path_make_synchronous(int fd) MUST_CHECK;
 
 #endif

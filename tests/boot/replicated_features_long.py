@@ -333,6 +333,33 @@ def only_an_orphaned_copy_can_be_removed(c: Cluster) -> None:
     same(pods.inside(c, "moved", LIST), files)
 
 
+def replace_disk(c: Cluster, volume: Volume, node: str) -> None:
+    c.pull_disk(node)
+    volume.wait_phase("Degraded", node)
+    c.insert_disk(node)
+    volume.wait_healthy(SECONDS)
+
+
+def a_disk_that_is_pulled_during_a_resynchronization_misses_no_block(c: Cluster) -> None:
+    volume = create(c, "behind", "200Mi")
+    primary, secondary, _ = volume.roles()
+    c.cut(secondary)
+    c.on(primary, f"dd if=/dev/urandom of={volume.directory}/file bs=1M count=96 conv=fsync")
+    c.heal()
+    c.on(secondary, "until grep -q 'sync.ed: *[1-9][0-9]' /proc/drbd; do usleep 50000; done")
+    replace_disk(c, volume, secondary)
+    volume.check_copies()
+
+
+def nor_does_one_that_is_pulled_during_writes(c: Cluster) -> None:
+    volume = create(c, "busy", "200Mi")
+    primary, secondary, _ = volume.roles()
+    pods.inside(c, "busy", "for i in 1 2 3 4; do dd if=/dev/urandom of=/v/$i bs=16k count=1000 oflag=direct >/dev/null 2>&1 & done")
+    c.on(primary, f"until [ -s {volume.directory}/4 ]; do usleep 50000; done")
+    replace_disk(c, volume, secondary)
+    volume.check_copies()
+
+
 STEPS = {"limit": a_volume_has_its_size_on_either_node, "expansion": a_volume_is_expanded_under_writes,
          "import": an_export_is_imported_over_a_volume_that_is_more_than_half_full, "backup": a_backup_is_restored_and_undone_on_the_other_node,
          "undelete": a_deleted_volume_returns_with_two_copies, "clone": a_local_volume_is_cloned_into_a_replicated_one_and_back,
@@ -340,6 +367,7 @@ STEPS = {"limit": a_volume_has_its_size_on_either_node, "expansion": a_volume_is
          "deployment": the_pod_of_a_deployment_fails_over, "frozen": a_frozen_volume_stops_its_pod_and_blocks_nothing_else,
          "reset": a_reset_spares_the_last_current_copy, "wireguard": wireguard_carries_the_traffic,
          "orphan": only_an_orphaned_copy_can_be_removed,
+         "pulled-behind": a_disk_that_is_pulled_during_a_resynchronization_misses_no_block, "pulled-busy": nor_does_one_that_is_pulled_during_writes,
          "rebuild": the_copy_of_a_deleted_node_is_rebuilt_on_the_third}
 
 
