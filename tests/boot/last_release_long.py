@@ -62,7 +62,8 @@ def main() -> int:
               and steps.attempt("that node works, and has its data", check_data, s, database)
               and steps.attempt("all nodes upgrade to this build", s.upgrade)
               and steps.attempt("no acknowledged write is lost", check_data, s, database)
-              and steps.attempt("each control plane node serves the full cluster", check_objects, s, full))
+              and steps.attempt("each control plane node serves the full cluster", check_objects, s, full)
+              and steps.attempt("the first boot after the upgrade is not reported as unclean", s.check_shutdowns))
         if not ok:
             s.cluster.print_logs()
         return int(not ok)
