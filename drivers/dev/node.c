@@ -90,8 +90,9 @@ static int mount_all(int root, const struct dev_plan *plan, struct err *err)
             (symlinkat(links[i].target, dir, links[i].name) < 0 && errno != EEXIST))
             rc = err_set_errno(err, "cannot create %s/%s", links[i].dir, links[i].name);
     }
-    if (rc == 0 && plan->mount_source[0])
-        rc = show(root, plan->mount_source, plan->mount_target, 0, err);
+    for (size_t i = 0; i < DEV_MOUNTS_MAX && rc == 0; i++)
+        if (plan->mounts[i].source[0])
+            rc = show(root, plan->mounts[i].source, plan->mounts[i].target, 0, err);
     return rc;
 }
 

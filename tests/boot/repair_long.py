@@ -68,7 +68,7 @@ def a_full_disk_is_repaired(shell: pages.Shell) -> None:
     fill = "for size in 20M 1M 4k; do while fallocate -l $size filler-$((i+=1)); do :; done; done"
     create_pod(shell, "recorder", f"mkdir /v/host/mnt/media; cd /v/host/mnt/media; echo rows >index.txt; {fill}; cd /v; {fill}",
                {"hostPath": {"path": "/state"}}, nodeName="node1", priorityClassName="system-node-critical")
-    until(lambda: shell.script("keelson disk usage node1"), lambda output: " 0.0 KiB " in output.splitlines()[1], seconds=300)
+    until(lambda: shell.script("keelson disk usage node1"), lambda output: " 0 B " in output.splitlines()[1], seconds=300)
     output = shell.run(PAGE, "Free a full disk")
     print("".join(f"# {line}\n" for line in output.splitlines()[:24]), end="")
     assert re.search(r"PATH OR ID\nhostPath .* /mnt/media\n", output) and (shell.dir / "index.txt").read_text() == "rows\n", output

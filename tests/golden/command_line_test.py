@@ -163,8 +163,9 @@ def flags_may_stand_anywhere(_):
 
 
 def what_could_apply_twice_is_not_dropped(_):
-    for words in ("run --data a --data b", "pcap n f --port 80 --port 443", "logs n --grep a --grep b", "config put --image a --image b f"):
-        expect_mistake(words.split(), re.match(r"config put|\w+", words)[0], "given twice")
+    for words in ("run --data a --data b", "pcap n f --port 80 --port 443", "logs n --grep a --grep b", "config put --image a --image b f",
+                  "access issue u --group a --group b"):
+        expect_mistake(words.split(), re.match(r"config put|access issue|\w+", words)[0], "given twice")
 
 
 def restore_refuses_the_flags_of_another_mode(_):

@@ -95,6 +95,16 @@ def every_example_is_taken(w):
         expect(not w.complaint(example), f"{w.complaint(example)} in\n{example}")
 
 
+def a_mistake_causes_no_others(w):
+    """config validate reads the rest of a file again, without the sections that have mistakes."""
+    for example in w.examples():
+        keys = yaml.safe_load(example)
+        for section in ["nonsense", *keys]:
+            Path(w.file).write_text(yaml.safe_dump({**keys, section: [[False]]}))
+            p = subprocess.run([KEELSON, "config", "validate", w.file], capture_output=True, text=True)
+            expect(p.returncode == 1 and len(p.stderr.splitlines()) == 1, f"{p.stderr} with a wrong {section} in\n{example}")
+
+
 def markdown(text):
     """Sets flags, placeholders, keys, paths and addresses as code."""
     code = r"--[a-z][a-z-]+|\[HOST-PORT:\S+\]|HOST\[:PORT\]|(?:\$|~?/|\w[\w-]*[./_:](?=\w))[\w./:-]*\w|\b(?:FILE|DIR|DISK|NODE|CLAIM|NAME|PATH|PLACE|RELEASE|RESOURCE|ADDRESS)\b"
@@ -154,7 +164,7 @@ if __name__ == "__main__":
             with open(os.path.join(TOP, "docs", "reference", "configuration.md"), "w", encoding="utf-8") as out:
                 out.write(world.page)
             CLI.write_text(with_commands(CLI.read_text()))
-        sys.exit(steps.run([every_key_is_described, every_example_is_taken, every_command_is_described, the_man_page_has_every_command,
-                            every_role_is_described], world))
+        sys.exit(steps.run([every_key_is_described, every_example_is_taken, a_mistake_causes_no_others, every_command_is_described,
+                            the_man_page_has_every_command, every_role_is_described], world))
     finally:
         shutil.rmtree(world.dir)

@@ -221,6 +221,21 @@ def validate_explains_an_installer(c):
         expect(said in keelson("config", "validate", path, status=status), f"{text}: expected {said}")
 
 
+def validate_reports_all_mistakes(c):
+    path = Path(c.dir, "many.yaml")
+    path.write_text("nmae: a\nendpoint: 192.0.2.300:6443\npods:\n  max_pods: many\n  system_reserved: {memory: 512m}\n  typo: 1\n"
+                    "network: {addresses: [wrong, 192.0.2.1/24, worse]}\nrestore: a.backup\njoin: {token: abcdef.0123456789abcdef}\n")
+    said = keelson("config", "validate", path, status=1).splitlines()
+    expected = ["line 1,", "line 4,", "line 5,", "line 6,", "line 7, column 23", "line 7, column 44", "either restore or join", "192.0.2.300"]
+    expect(len(said) == len(expected) and all(part in line for part, line in zip(expected, said)), said)
+    expect("and 7 more" in keelson("config", "put", "--image", c.image, path, status=1), "config put does not count them")
+    # Only a cluster's first node has these addresses for its pods.
+    for join in "", "join: {tokn: a}":
+        path.write_text(f"nmae: a\nnetwork: {{addresses: [10.244.0.5/24]}}\n{join}")
+        said = [line for line in keelson("config", "validate", path, status=1).splitlines() if "the key 'token'" not in line]
+        expect(len(said) == 2 and ("outside the CIDR" in said[1]) != bool(join), said)
+
+
 def a_host_refuses_to_install(c):
     config = Path(c.dir, "host.yaml")
     config.write_text("install: {disk: {serial: no-such-disk}}\n")
@@ -256,7 +271,7 @@ if __name__ == "__main__":
                             a_ca_that_leaves_the_image_is_saved, put_checks_first, what_is_no_image_is_refused,
                             a_first_configuration_renews_the_guids, new_saves_what_it_replaces, a_locked_image_is_refused,
                             restore_refuses_a_state_partition_that_was_mounted, validate_explains_an_installer,
-                            a_host_refuses_to_install, new_sets_up_one_release_key, each_process_has_its_own_hash_key,
+                            validate_reports_all_mistakes, a_host_refuses_to_install, new_sets_up_one_release_key, each_process_has_its_own_hash_key,
                             an_appended_section_replaces_the_release_key], world))
     finally:
         shutil.rmtree(world.dir)

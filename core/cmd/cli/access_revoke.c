@@ -80,25 +80,39 @@ static void add_record(struct session *s, struct terminal_table *table, const st
     for (const struct json *g = json_first(json_path(record, "spec.groups")); g && groups;
          g = g->next)
         groups = arena_printf(s->arena, "%s%s%s", groups, groups[0] ? "," : "", json_cstr(g));
-    terminal_table_add(table, user, groups, key_prefix(s->arena, record),
-                       status_of(s, record, revoked, bundle),
-                       json_path_cstr(record, "spec.expirationTime"),
-                       json_path_cstr(record, "spec.requestedBy"), NULL);
+    struct json *item = terminal_table_add(table, user, groups, key_prefix(s->arena, record),
+                                           status_of(s, record, revoked, bundle),
+                                           json_path_cstr(record, "spec.expirationTime"),
+                                           json_path_cstr(record, "spec.requestedBy"), NULL);
+    json_set(s->arena, item, "groups",
+             json_clone(s->arena, json_path(record, "spec.groups"))
+                 ?: json_new(s->arena, JSON_ARRAY));
+    json_set_cstr(s->arena, item, "key", json_path_cstr(record, "spec.publicKeySHA256"));
 }
 
-static int print_revocations(struct session *s, const struct json *revocations, struct err *err)
+static int print_tables(struct session *s, const struct terminal_table *certificates,
+                        const struct json *revocations, struct err *err)
 {
     struct terminal_table table;
-    if (!json_count(revocations))
-        return 0;
     terminal_table_init(&table, s->arena, "REVOCATION", "USER", "KEY", "ISSUED BEFORE", "REASON",
                         NULL);
-    for (const struct json *r = json_first(revocations); r; r = r->next)
-        terminal_table_add(&table, json_path_cstr(r, "metadata.name"),
-                           json_path_cstr(r, "spec.user"), key_prefix(s->arena, r),
-                           json_path_cstr(r, "spec.issuedBefore"), json_path_cstr(r, "spec.reason"),
-                           NULL);
-    terminal_line(stdout, "%s", "");
+    for (const struct json *r = json_first(revocations); r; r = r->next) {
+        struct json *item = terminal_table_add(
+            &table, json_path_cstr(r, "metadata.name"), json_path_cstr(r, "spec.user"),
+            key_prefix(s->arena, r), json_path_cstr(r, "spec.issuedBefore"),
+            json_path_cstr(r, "spec.reason"), NULL);
+        json_set_cstr(s->arena, item, "key", json_path_cstr(r, "spec.publicKeySHA256"));
+    }
+    if (s->output) {
+        struct json *document = json_new(s->arena, JSON_OBJECT);
+        json_set(s->arena, document, "items", certificates->items);
+        json_set(s->arena, document, "revocations", table.items);
+        return terminal_print_document(s->output, s->arena, document, err);
+    }
+    const int rc = terminal_table_print(certificates, err);
+    if (rc < 0 || !json_count(revocations))
+        return rc;
+    putchar('\n');
     return terminal_table_print(&table, err);
 }
 
@@ -118,8 +132,7 @@ static int list(struct session *s, struct err *err)
     for (const struct json *r = json_first(records); r; r = r->next)
         add_record(s, &table, r, &revoked, bundle);
     revocation_list_done(&revoked);
-    if ((rc = terminal_table_print(&table, err)) == 0)
-        rc = print_revocations(s, revocations, err);
+    rc = print_tables(s, &table, revocations, err);
     terminal_line(stderr,
                   "Certificates of nodes, and admin.kubeconfig (the user kubernetes-admin), "
                   "are not recorded.");

@@ -27,14 +27,18 @@ const struct cli_command cli_data_commands[] = {
 
     {.name = "backup", .main = backup_main, .cluster = true,
      .arguments = "FILE",
-     .summary = "Download a backup of all API objects",
-     .details = "It is encrypted with backup.passphrase.",
+     .summary = "Download a backup of all API objects, or list backups",
+     .details = "It is encrypted with backup.passphrase. For a file that is named like a subcommand, write ./list.",
      .examples = "keelson backup cluster.backup\n"
                  "keelson backup cluster.backup --from daily",
      .manual = "recover/backups.md",
      .flags = CLI_FLAGS(
          {FLAG_PLAIN, NULL, "Unencrypted, and without the cluster's keys"},
          {FLAG_FROM, "BACKUP", "The newest file of this Backup object, not a new backup"})},
+    {.name = "backup list", .main = backup_list_main, .cluster = true, .report = true,
+     .summary = "List the backups that the cluster keeps",
+     .details = "It has a row for each file of each Backup object, with the nodes that hold a copy.",
+     .examples = "keelson backup list"},
 
     {.name = "restore", .main = restore_main, .cluster = true,
      .arguments = "[FILE]", .required = "--in-place | --image IMAGE | --data DIR | --check",
@@ -67,7 +71,7 @@ const struct cli_command cli_data_commands[] = {
 
     {.name = "objects", .summary = "List or restore single objects of a backup",
      .manual = "recover/deleted.md#restore-a-namespace"},
-    {.name = "objects list", .main = objects_list_main, .cluster = true,
+    {.name = "objects list", .main = objects_list_main, .cluster = true, .report = true,
      .required = "--file FILE | --from BACKUP",
      .summary = "List the objects in a backup",
      .examples = "keelson objects list --from daily -n shop",
@@ -90,8 +94,18 @@ const struct cli_command cli_data_commands[] = {
          {FLAG_OTHER_CLUSTER, NULL, "Accept the backup of another cluster"}),
      .shared = objects_flags},
 
-    {.name = "volume", .summary = "Restore, export and import local volumes"},
-    {.name = "volume points", .main = volume_points_main, .cluster = true,
+    {.name = "volume", .summary = "List, restore, export and import volumes"},
+    {.name = "volume list", .main = volume_list_main, .cluster = true, .report = true,
+     .summary = "List volumes, with their nodes and last backups",
+     .details = "It lists the claims, the local volumes without one, and the deleted volumes that "
+                "nodes still keep.",
+     .examples = "keelson volume list\n"
+                 "keelson volume ls -n shop -o json",
+     .flags = CLI_FLAGS(
+         {FLAG_NAMESPACE, "NAMESPACE", "Only this namespace (default: all, or the context's if you "
+                                       "may not list all)"},
+         {FLAG_ALL_NAMESPACES, NULL, "All namespaces, or fail"})},
+    {.name = "volume points", .main = volume_points_main, .cluster = true, .report = true,
      .arguments = "CLAIM",
      .summary = "List the backups to which a claim can be restored",
      .details = "The claim may have been deleted.",

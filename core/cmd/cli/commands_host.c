@@ -129,7 +129,7 @@ const struct cli_command cli_host_commands[] = {
      .examples = "keelson options\n"
                  "keelson --context prod health",
      .flags = cli_cluster_flags},
-    {.name = "version", .main = version_main,
+    {.name = "version", .main = version_main, .report = true,
      .summary = "Print the version",
      .examples = "keelson version"},
     {.name = "help", .main = help_main,

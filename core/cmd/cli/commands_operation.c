@@ -32,12 +32,13 @@ static const struct cli_flag upgrade_flags[] = {
 const struct cli_command cli_operation_commands[] = {
     {.name = "", .summary = "Operate"},
 
-    {.name = "health", .main = health_main, .cluster = true,
+    {.name = "health", .main = health_main, .cluster = true, .report = true,
      .summary = "Show the cluster's health",
      .details = "It shows members and quorum, nodes, versions, failed processes and rollouts. The "
                 "exit status is 1 if the cluster has problems, and 3 if the API cannot be read.",
      .examples = "keelson health\n"
-                 "keelson health --wait --timeout 5m",
+                 "keelson health --wait --timeout 5m\n"
+                 "keelson health -o json",
      .manual = "operate/commands.md#check-the-clusters-health",
      .flags = CLI_FLAGS(
          {FLAG_WAIT, NULL, "Wait until the cluster is healthy"},
@@ -59,7 +60,7 @@ const struct cli_command cli_operation_commands[] = {
 
     {.name = "upgrade", .summary = "Upgrade the appliances, or roll them back",
      .manual = "operate/upgrade.md"},
-    {.name = "upgrade check", .main = upgrade_check_main, .cluster = true,
+    {.name = "upgrade check", .main = upgrade_check_main, .cluster = true, .report = true,
      .summary = "List the objects that an upgrade may affect",
      .details = "It looks for the changes of 0.4.0; 0.5.0 has no such changes. The exit status is 0 "
                 "also if it finds some, and 1 if the search is incomplete.",
@@ -74,7 +75,7 @@ const struct cli_command cli_operation_commands[] = {
      .manual = "operate/upgrade.md",
      .flags = CLI_FLAGS({FLAG_VERSION, "VERSION", "The image's version, if its tag is not one"}),
      .shared = upgrade_flags},
-    {.name = "upgrade status", .main = upgrade_status_main, .cluster = true,
+    {.name = "upgrade status", .main = upgrade_status_main, .cluster = true, .report = true,
      .arguments = "[UPGRADE]",
      .summary = "Show the current or the last upgrade",
      .details = "The exit status is 1 if it has failed.",
@@ -152,8 +153,8 @@ const struct cli_command cli_operation_commands[] = {
      .examples = "keelson image load shop.tar\n"
                  "docker save shop:1.0 | keelson image load - --node node1",
      .manual = "install/air-gap.md",
-     .flags = CLI_FLAGS({FLAG_NODE, "NODE", "Only on this node (default: all)"})},
-    {.name = "image list", .main = image_list_main, .cluster = true,
+     .flags = CLI_FLAGS({FLAG_NODE, "NODE,...", "Only on these nodes (default: all)"})},
+    {.name = "image list", .main = image_list_main, .cluster = true, .report = true,
      .arguments = "NODE",
      .summary = "List a node's images, the largest first",
      .examples = "keelson image list node1"},
@@ -190,7 +191,7 @@ const struct cli_command cli_operation_commands[] = {
          RESCUE_FLAG, PIN_FLAG)},
 
     {.name = "disk", .summary = "Show what uses a node's disks"},
-    {.name = "disk usage", .main = disk_usage_main, .cluster = true,
+    {.name = "disk usage", .main = disk_usage_main, .cluster = true, .report = true,
      .arguments = "NODE",
      .summary = "Show what uses a node's disks, the largest first",
      .details = "It lists volumes, hostPaths, images, pods and logs.",
@@ -200,7 +201,7 @@ const struct cli_command cli_operation_commands[] = {
     {.name = "files", .summary = "List, copy and remove files of hostPaths and volumes",
      .manual = "operate/node-tools.md"},
 #define PLACE "PLACE is a node, or a local volume as pvc/NAME or pv/NAME."
-    {.name = "files list", .main = files_list_main, .cluster = true,
+    {.name = "files list", .main = files_list_main, .cluster = true, .report = true,
      .arguments = "PLACE [PATH]",
      .summary = "List a directory, with the space that each entry uses",
      .details = PLACE " With a node, PATH is required.",

@@ -10,6 +10,9 @@
 #include "machine/config/config.h"
 #include "machine/config/config_check.h"
 #include "machine/config/config_mtu.h"
+#include "machine/config/config_report.h"
+
+enum { MISTAKES_ARENA_BYTES = 64 * CONFIG_FILE_MOST };
 
 int config_file_read(struct arena *a, const char *path, struct str *ret_text, struct err *err)
 {
@@ -21,65 +24,95 @@ int config_file_read(struct arena *a, const char *path, struct str *ret_text, st
     return 0;
 }
 
-static int check_endpoint(const struct json *value, struct err *err)
+static void add_mistake(struct arena *a, struct json *mistakes, const char *message)
 {
-    struct str rest = json_str(value), host = {0};
+    json_set_key(a, mistakes, str_of(message ? message : "out of memory"), json_new(a, JSON_NULL));
+}
+
+static bool is_endpoint(const struct json *value, struct str *ret_host)
+{
+    struct str rest = json_str(value);
     struct net_addr addr;
-    if (!rest.n || net_addr_parse(rest, true, &addr) == 0 || !str_split(&rest, ':', &host) ||
-        config_host_name_ok(host))
-        return 0;
-    return err_set(err, E_INVALID, "'" STR_FMT "' is neither an IP address nor a host name",
-                   STR_ARG(host));
+    return !rest.n || net_addr_parse(rest, true, &addr) == 0 || !str_split(&rest, ':', ret_host) ||
+           config_host_name_ok(*ret_host);
 }
 
 /* Nodes do not check this: one that runs with such a mistake must still start after an upgrade. */
-static int check_endpoints(const char *name, const struct json *keys, struct err *err)
+static void check_endpoints(struct arena *a, const char *name, const struct json *keys,
+                            struct json *mistakes)
 {
     static const char *const paths[] = {"endpoint", "join.endpoints", "store.peers", NULL};
     for (const char *const *path = paths; *path; path++) {
         const struct json *value = json_path(keys, *path);
-        int rc = check_endpoint(value, err);
-        for (const struct json *e = json_first(value); e && rc == 0; e = e->next)
-            rc = check_endpoint(e, err);
-        if (rc < 0)
-            return err_wrap(err, rc, "%s: %s", name, *path);
+        const bool list = json_is(value, JSON_ARRAY);
+        struct str host = {0};
+        for (const struct json *e = list ? json_first(value) : value; e; e = list ? e->next : NULL)
+            if (!is_endpoint(e, &host))
+                add_mistake(a, mistakes,
+                            arena_printf(
+                                a, "%s: %s: '" STR_FMT "' is neither an IP address nor a host name",
+                                name, *path, STR_ARG(host)));
     }
-    return 0;
+}
+
+/* Returns an object whose keys are the messages. Check a->failed. */
+static struct json *find_mistakes(struct arena *a, const char *name, struct str text)
+{
+    struct json *mistakes = json_new(a, JSON_OBJECT), *keys = NULL;
+    struct config *config = arena_alloc(a, sizeof *config);
+    struct health_fault fault;
+    struct err err = {0};
+    if (!config)
+        return NULL;
+    const int rc = config_read_mistakes(a, name, text, config, mistakes, &keys, &err);
+    if (rc < 0) {
+        input_explain_yaml(text, &err);
+        add_mistake(a, mistakes, err.text);
+    }
+    if (rc > 0 && config_mtu_too_small(keys, &config->cluster))
+        add_mistake(a, mistakes, arena_printf(a, "%s: network: " CONFIG_MTU_EXPECTED, name));
+    mem_wipe(config, sizeof *config);
+    while (health_settings_take_fault(keys, &(struct health_capacity){0}, &fault))
+        add_mistake(a, mistakes,
+                    arena_printf(a, "%s: %s: %s", name, fault.key, fault.problem.text));
+    check_endpoints(a, name, keys, mistakes);
+    return mistakes;
 }
 
 int config_file_check(const char *name, struct str text, struct err *err)
 {
-    CLEANUP_FREE struct config *config = mem_alloc(sizeof *config);
     CLEANUP_ARENA struct arena a = {0};
-    struct json *keys = NULL;
-    arena_init(&a, (size_t)32 * CONFIG_FILE_MOST); /* as config_parse */
-    if (!config)
-        return err_set(err, E_NOMEM, "out of memory");
-    int rc = config_read_text(&a, name, text, config, &keys, err);
-    if (rc == 0 && config->tolerated.problem.code)
-        rc = err_set(err, E_INVALID, "%s", config->tolerated.problem.text);
-    const bool small_mtu = rc == 0 && config_mtu_too_small(keys, &config->cluster);
-    mem_wipe(config, sizeof *config);
-    if (rc < 0)
-        input_explain_yaml(text, err);
-    if (small_mtu)
-        return err_set(err, E_INVALID, "%s: network: " CONFIG_MTU_EXPECTED, name);
-    struct health_fault fault;
-    if (rc == 0 && health_settings_take_fault(keys, &(struct health_capacity){0}, &fault))
-        return err_set(err, E_INVALID, "%s: %s: %s", name, fault.key, fault.problem.text);
-    return rc < 0 ? rc : check_endpoints(name, keys, err);
+    arena_init(&a, MISTAKES_ARENA_BYTES);
+    const struct json *mistakes = find_mistakes(&a, name, text), *first = json_first(mistakes);
+    if (first && first->next)
+        return err_set(err, E_INVALID, "%s; and %u more, which keelson config validate lists",
+                       first->key.p, json_count(mistakes) - 1);
+    if (first)
+        return err_set(err, E_INVALID, "%s", first->key.p);
+    return a.failed ? err_set(err, E_NOMEM, "out of memory") : 0;
+}
+
+static int refuse_object(const char *name, const struct json *keys, struct err *err)
+{
+    if (!json_get(keys, "apiVersion"))
+        return 0;
+    return err_set(err, E_INVALID,
+                   "%s is a Kubernetes object or a kubeconfig, not a keelson.yaml; validate an "
+                   "object with kubectl apply --dry-run=server",
+                   name);
+}
+
+static struct json *parse_leniently(struct arena *a, struct str text)
+{
+    struct json *keys;
+    return config_parse_yaml(a, text, &keys, NULL, NULL) == 0 ? keys : NULL;
 }
 
 int config_file_parse(struct arena *a, const char *name, struct str text, struct json **ret_keys,
                       struct err *err)
 {
-    struct json *keys = NULL;
-    if (config_parse_yaml(a, text, &keys, NULL, NULL) == 0 && json_get(keys, "apiVersion"))
-        return err_set(err, E_INVALID,
-                       "%s is a Kubernetes object or a kubeconfig, not a keelson.yaml; validate an "
-                       "object with kubectl apply --dry-run=server",
-                       name);
-    const int rc = config_file_check(name, text, err);
+    struct json *keys = parse_leniently(a, text);
+    const int rc = refuse_object(name, keys, err) ?: config_file_check(name, text, err);
     if (rc < 0)
         return rc;
     keys = json_absent(keys) ? json_new(a, JSON_OBJECT) : keys;
@@ -125,35 +158,75 @@ static const char *installation(const struct json *keys)
                : "installs itself to install.disk, and then ";
 }
 
-static int validate(const char *path, struct err *err)
+/* items: gets the file's item; NULL without --output. False if the file has mistakes. */
+static bool validate(struct arena *lasting, const char *path, struct json *items)
 {
     CLEANUP_ARENA struct arena a = {0};
-    struct json *keys = NULL;
     struct str text = {0};
-    arena_init(&a, CONFIG_FILE_ARENA_BYTES);
-    int rc = config_file_read(&a, path, &text, err);
-    if (rc == 0 && (rc = config_file_parse(&a, path, text, &keys, err)) == 0)
+    struct err err = {0};
+    arena_init(&a, MISTAKES_ARENA_BYTES);
+    const int rc = config_file_read(&a, path, &text, &err);
+    const struct json *keys = rc == 0 ? parse_leniently(&a, text) : NULL;
+    struct json *mistakes = json_new(&a, JSON_OBJECT);
+    if (rc < 0 || refuse_object(path, keys, &err) < 0)
+        add_mistake(&a, mistakes, err.text);
+    else
+        mistakes = find_mistakes(&a, path, text);
+    const bool valid = !json_count(mistakes) && !a.failed;
+    struct json *item = json_append(lasting, items, json_new(lasting, JSON_OBJECT));
+    json_set_cstr(lasting, item, "file", path);
+    json_set_bool(lasting, item, "valid", valid);
+    struct json *messages = json_array_at(lasting, item, "mistakes");
+    for (const struct json *m = json_first(mistakes); m; m = m->next)
+        if (items)
+            json_append(lasting, messages, json_new_str(lasting, m->key));
+        else
+            terminal_line(stderr, "keelson: %s", m->key.p);
+    if (a.failed)
+        terminal_line(stderr, "keelson: %s: out of memory", path);
+    if (valid && !items)
         terminal_line(stdout, "%s is valid: a new machine with it %s%s.", path, installation(keys),
                       purpose(keys));
-    return rc;
+    return valid;
 }
 
 int config_validate_main(const struct args *a)
 {
-    int status = 0;
-    for (const char **file = a->words; *file; file++) {
-        struct err err = {0};
-        status |= terminal_exit_status(validate(*file, &err), &err);
+    const char *format = a->flags[FLAG_OUTPUT];
+    struct json *items = format ? json_new(a->arena, JSON_ARRAY) : NULL;
+    struct err err = {0};
+    bool valid = true;
+    for (const char **file = a->words; *file; file++)
+        valid &= validate(a->arena, *file, items);
+    return terminal_exit_status(format ? terminal_print_items(format, a->arena, items, &err) : 0,
+                                &err) ||
+           !valid;
+}
+
+static int print_keys(struct arena *a, const char *format, struct buf *text, struct err *err)
+{
+    struct json *items = json_new(a, JSON_ARRAY);
+    for (const struct config_key *k = config_keys; k->path; k++) {
+        if (!k->description)
+            continue;
+        struct json *item = json_append(a, items, json_new(a, JSON_OBJECT));
+        buf_clear(text);
+        config_former_path(k, text);
+        json_set_cstr(a, item, "key", k->path);
+        json_set_cstr(a, item, "description", k->description);
+        json_set_cstr(a, item, "default", k->preset ?: k->default_text ?: "");
+        json_set_cstr(a, item, "formerly", str_is(buf_str(text), k->path) ? "" : buf_cstr(text));
     }
-    return status;
+    return terminal_print_items(format, a, items, err);
 }
 
 int config_keys_main(const struct args *a)
 {
     CLEANUP_BUF struct buf text;
     struct err err = {0};
-    (void)a;
     buf_init(&text, CONFIG_FILE_MOST);
+    if (a->flags[FLAG_OUTPUT])
+        return terminal_exit_status(print_keys(a->arena, a->flags[FLAG_OUTPUT], &text, &err), &err);
     config_describe_keys(&text);
     printf("%s", buf_cstr(&text));
     return terminal_exit_status(text.failed ? err_set(&err, E_NOMEM, "out of memory") : 0, &err);

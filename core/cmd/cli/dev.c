@@ -99,7 +99,7 @@ static int add_row(struct terminal_table *table, struct dev_cluster *c, struct e
     if (!c->settings)
         return busy ? 0 : dev_cluster_erase(c, err);
     const char *published = json_path_cstr(c->settings, "publish");
-    terminal_table_add(
+    struct json *item = terminal_table_add(
         table, c->name,
         busy      ? "changing"
         : running ? "running"
@@ -107,6 +107,8 @@ static int add_row(struct terminal_table *table, struct dev_cluster *c, struct e
         arena_printf(c->arena, "%d", (int)json_path_i64(c->settings, "nodes", 0)), c->context,
         arena_printf(c->arena, "127.0.0.1:%d", (int)json_path_i64(c->settings, "apiPort", 0)),
         published[0] ? published : "<none>", NULL);
+    json_set_i64(c->arena, item, "nodes", json_path_i64(c->settings, "nodes", 0));
+    json_set_cstr(c->arena, item, "published", published);
     return busy || running ? 0 : dev_stop(c->dir_fd, false, err);
 }
 
@@ -144,7 +146,6 @@ int dev_list_main(const struct args *args)
     struct err err = {0};
     const char **names = NULL;
     bool failed = false;
-    (void)args;
     arena_init(&a, SESSION_ARENA_BYTES);
     terminal_table_init(&table, &a, "NAME", "STATE", "NODES", "CONTEXT", "API", "PUBLISHED", NULL);
     const int count = dev_find_names(&a, &names, &err);
@@ -158,6 +159,8 @@ int dev_list_main(const struct args *args)
         }
         dev_cluster_close(&c);
     }
-    return terminal_exit_status(count < 0 ? count : terminal_table_print(&table, &err), &err) ||
+    return terminal_exit_status(
+               count < 0 ? count : terminal_table_report(&table, args->flags[FLAG_OUTPUT], &err),
+               &err) ||
            failed;
 }

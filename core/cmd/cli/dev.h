@@ -20,8 +20,8 @@ struct dev_cluster {
     const char *name, *context;
     const char *dir;
     int dir_fd; /* -1, or the locked directory */
-    /* {nodes, publish, hostPorts, mountSource, mountTarget, apiPort, kubeconfigs}, where the ports
-     * are the flags' text. NULL: the cluster does not exist. */
+    /* {nodes, publish, hostPorts, mountSource, mountTarget, moreMounts, apiPort, kubeconfigs},
+     * where the ports are the flags' text. NULL: the cluster does not exist. */
     struct json *settings;
 };
 

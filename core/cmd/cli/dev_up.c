@@ -72,7 +72,7 @@ static bool hides_nodes_files(const char *target)
     return false;
 }
 
-static int take_mount(struct up *u, const char *text, struct err *err)
+static int take_mount(struct up *u, struct json *mount, const char *text, struct err *err)
 {
     struct arena *a = u->session.arena;
     const char *colon = strstr(text, ":/");
@@ -102,9 +102,26 @@ static int take_mount(struct up *u, const char *text, struct err *err)
         return err_set(err, E_INVALID,
                        "--mount %s: /usr is read-only on nodes; name another path, as in DIR:/host",
                        text);
-    json_set_cstr(a, u->given, "mountSource", source);
-    json_set_cstr(a, u->given, "mountTarget", target);
+    json_set_cstr(a, mount, "mountSource", source);
+    json_set_cstr(a, mount, "mountTarget", target);
     return 0;
+}
+
+static int take_mounts(struct up *u, const struct args_use *use, struct err *err)
+{
+    struct arena *a = u->session.arena;
+    struct json *more = NULL;
+    int rc = 0;
+    for (; use->id && rc == 0; use++) {
+        if (use->id != FLAG_MOUNT)
+            continue;
+        if (json_count(more) == DEV_MOUNTS_MAX - 1)
+            return err_set(err, E_LIMIT, "--mount: a cluster has at most %d", DEV_MOUNTS_MAX);
+        rc = take_mount(u, more ? json_append(a, more, json_new(a, JSON_OBJECT)) : u->given,
+                        use->value, err);
+        more = json_array_at(a, u->given, "moreMounts");
+    }
+    return rc;
 }
 
 static int take_nodes(struct up *u, const char *text, struct err *err)
@@ -207,7 +224,8 @@ static int apply_flags(struct up *u, bool running, struct err *err)
         json_set_i64(c->arena, c->settings = json_new(c->arena, JSON_OBJECT), "nodes", 1);
     for (const struct json *m = json_first(u->given); m; m = m->next) {
         const struct json *former = json_get(c->settings, m->key.p);
-        if (former ? json_equal(former, m) : json_is(m, JSON_STRING) && !m->string.n)
+        if (former ? json_equal(former, m)
+                   : !json_is(m, JSON_INT) && !json_str(m).n && !json_count(m))
             continue;
         if (exists && str_is(m->key, "nodes"))
             return err_set(err, E_CONFLICT,
@@ -239,12 +257,16 @@ static int make_plan(const struct dev_cluster *c, const char *token, struct dev_
         .worker_config = arena_printf(
             c->arena, "join: {endpoints: [\"" FIRST_NODE_API "\"], token: \"%s\"}\n", token),
         .resolver_settings = resolver_settings(c->arena),
-        .mount_source = json_path_cstr(c->settings, "mountSource"),
-        .mount_target = json_path_cstr(c->settings, "mountTarget"),
         .name_server = name_server};
-    if (plan->mount_source[0] && !file_exists(FILE_HERE, plan->mount_source))
-        return err_set(err, E_NOT_FOUND, "%s is missing: create it, or start with --mount ''",
-                       plan->mount_source);
+    for (uint32_t i = 0; i < DEV_MOUNTS_MAX; i++) {
+        const struct json *mount =
+            i ? json_at(json_get(c->settings, "moreMounts"), i - 1) : c->settings;
+        const char *source = json_path_cstr(mount, "mountSource");
+        plan->mounts[i] = (struct dev_mount){source, json_path_cstr(mount, "mountTarget")};
+        if (source[0] && !file_exists(FILE_HERE, source))
+            return err_set(err, E_NOT_FOUND, "%s is missing: create it, or start with --mount ''",
+                           source);
+    }
     const int rc = dev_parse_ports(json_path_cstr(c->settings, "publish"), &plan->published, err);
     return rc < 0
                ? rc
@@ -339,8 +361,7 @@ static int up(struct up *u, const char *name, struct err *err)
 
 int dev_up_main(const struct args *a)
 {
-    const char *name = dev_take_name(a), *nodes = a->flags[FLAG_NODES],
-               *mount = a->flags[FLAG_MOUNT];
+    const char *name = dev_take_name(a), *nodes = a->flags[FLAG_NODES];
     const char *publish = a->flags[FLAG_PUBLISH], *host_ports = a->flags[FLAG_HOST_PORT];
     const char *kubeconfig = a->flags[FLAG_KUBECONFIG];
     struct up u = {.cluster.dir_fd = -1,
@@ -353,7 +374,7 @@ int dev_up_main(const struct args *a)
     if ((nodes && take_nodes(&u, nodes, &err) < 0) ||
         (publish && take_ports(&u, "publish", publish, &err) < 0) ||
         (host_ports && take_ports(&u, "hostPorts", host_ports, &err) < 0) ||
-        (mount && take_mount(&u, mount, &err) < 0) || choose_kubeconfig(&u, kubeconfig, &err) < 0) {
+        take_mounts(&u, a->uses, &err) < 0 || choose_kubeconfig(&u, kubeconfig, &err) < 0) {
         session_finish(&u.session, 0, &err);
         return args_error(a, "%s", err.text);
     }

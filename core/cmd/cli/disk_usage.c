@@ -131,6 +131,25 @@ static const char *pod_of(struct arena *a, const struct owners *o, struct str pa
     return "-";
 }
 
+static const char *name_of(struct arena *a, const struct owners *o, const struct json *row)
+{
+    const char *kind = json_path_cstr(row, "kind");
+    const struct str path = json_path_str(row, "path");
+    if (cstr_eq(kind, "image"))
+        return names_of(a, row);
+    if (cstr_eq(kind, "pod") || cstr_eq(kind, "log"))
+        return pod_of(a, o, path);
+    if (cstr_eq(kind, "volume") || cstr_eq(kind, "replaced"))
+        return claim_of(a, o, path);
+    return cstr_eq(kind, "deleted") ? former_claim_of(a, o, path) : "-";
+}
+
+static void add_name(void *ctx, struct arena *a, struct json *item)
+{
+    const char *name = name_of(a, ctx, item);
+    json_set_cstr(a, item, "name", cstr_eq(name, "-") ? "" : name);
+}
+
 static int print_usage(void *ctx, struct arena *a, const struct json *const *rows, size_t count,
                        struct err *err)
 {
@@ -142,22 +161,14 @@ static int print_usage(void *ctx, struct arena *a, const struct json *const *row
         const struct json *row = rows[i];
         const char *kind = json_path_cstr(row, "kind");
         const struct str path = json_path_str(row, "path");
-        const bool image = cstr_eq(kind, "image"),
-                   pod = cstr_eq(kind, "pod") || cstr_eq(kind, "log");
-        const bool volume = cstr_eq(kind, "volume") || cstr_eq(kind, "replaced");
         if (cstr_eq(kind, "filesystem"))
             terminal_table_add(&disks, path.p, size_of(a, row, "capacityBytes"),
                                size_of(a, row, "usedBytes"), size_of(a, row, "availableBytes"),
                                count_of(a, row, "inodes"), count_of(a, row, "inodesFree"), NULL);
         else
             terminal_table_add(&users, kind, size_of(a, row, "usedBytes"),
-                               count_of(a, row, "inodes"),
-                               image                      ? names_of(a, row)
-                               : pod                      ? pod_of(a, ctx, path)
-                               : volume                   ? claim_of(a, ctx, path)
-                               : cstr_eq(kind, "deleted") ? former_claim_of(a, ctx, path)
-                                                          : "-",
-                               image ? short_id(a, row) : path.p, NULL);
+                               count_of(a, row, "inodes"), name_of(a, ctx, row),
+                               cstr_eq(kind, "image") ? short_id(a, row) : path.p, NULL);
     }
     const int rc = terminal_table_print(&disks, err);
     putchar('\n');
@@ -197,7 +208,7 @@ int disk_usage_main(const struct args *a)
     o.pods = list_if_allowed(
         &s, session_path(&s, "/api/v1/pods?fieldSelector=spec.nodeName%3D", node, ""));
     rc = repair_print(&s, node, repair_path(&s, node, "diskusage", NULL),
-                      &(struct repair_table){largest_first, print_usage, &o}, &err);
+                      &(struct repair_table){largest_first, print_usage, &o, add_name}, &err);
     return session_finish(&s, rc, &err);
 }
 
@@ -227,7 +238,7 @@ int image_list_main(const struct args *a)
     int rc = session_open(&s, &err);
     if (rc == 0)
         rc = repair_print(&s, node, repair_path(&s, node, "listimages", NULL),
-                          &(struct repair_table){largest_first, print_images, NULL}, &err);
+                          &(struct repair_table){largest_first, print_images, NULL, NULL}, &err);
     return session_finish(&s, rc, &err);
 }
 

@@ -72,7 +72,7 @@ int files_list_main(const struct args *a)
         rc = repair_print(
             &s, p.node,
             repair_path(&s, p.node, "listfiles", (const char *[]){"path", p.path, NULL}),
-            &(struct repair_table){by_name, print_files, NULL}, &err);
+            &(struct repair_table){by_name, print_files, NULL, NULL}, &err);
     return session_finish(&s, rc, &err);
 }
 

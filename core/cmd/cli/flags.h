@@ -4,10 +4,12 @@
 
 /* X(ID, name, letter, once). If a flag is repeated, the values of a list add up, and otherwise the
  * last one counts. once: a second value is refused instead, since a user may expect both to apply.
+ * A command may also take each value, from `uses` of struct args.
  */
 #define FLAG_TABLE(X)                                                 \
     X(ADMIN, "admin", 0, false)                                       \
     X(ALL, "all", 0, false)                                           \
+    X(ALL_NAMESPACES, "all-namespaces", 'A', false)                   \
     X(ALLOW_INCOMPLETE, "allow-incomplete", 0, false)                 \
     X(ALLOW_MODULE_LOSS, "allow-module-loss", 0, false)               \
     X(ALLOW_QUORUM_LOSS, "allow-quorum-loss", 0, false)               \
@@ -57,7 +59,7 @@
     X(LISTEN, "listen", 0, true)                                      \
     X(MAX_SIZE, "max-size", 0, false)                                 \
     X(MAX_UNAVAILABLE, "max-unavailable", 0, false)                   \
-    X(MOUNT, "mount", 0, true)                                        \
+    X(MOUNT, "mount", 0, false)                                       \
     X(NAME, "name", 0, false)                                         \
     X(NAMESPACE, "namespace", 'n', false)                             \
     X(NO_WAIT, "no-wait", 0, false)                                   \

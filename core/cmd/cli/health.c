@@ -33,7 +33,7 @@ static int check_ready(struct session *s, bool quiet, struct err *err)
         return rc;
     while (!quiet && str_split(&rest, '\n', &line))
         if (str_starts(line, STR("[-]")) || str_starts(line, STR("control plane: ")))
-            terminal_line(stdout, STR_FMT, STR_ARG(line));
+            terminal_line(s->output ? stderr : stdout, STR_FMT, STR_ARG(line));
     return err_set(err, E_UNAVAILABLE, "the API at %s is not ready", s->config.server);
 }
 
@@ -216,18 +216,20 @@ static void add_node(struct terminal_table *table, const struct examination *e, 
         count += (int32_t)json_path_i64(p, "restarts", 0);
         snprintf(restarts, sizeof restarts, "%lld", count);
     }
-    terminal_table_add(table, name,
-                       !node                 ? ""
-                       : node_is_ready(node) ? "Ready"
-                                             : "NotReady",
-                       member && !json_path_bool(member, "status.connected", false)
-                           ? "Disconnected"
-                           : json_path_cstr(member, "status.role"),
-                       json_path_cstr(status, "version"),
-                       !appliance                    ? ""
-                       : json_bool(appliance, false) ? "appliance"
-                                                     : "host",
-                       restarts, NULL);
+    struct json *item =
+        terminal_table_add(table, name,
+                           !node                 ? ""
+                           : node_is_ready(node) ? "Ready"
+                                                 : "NotReady",
+                           member && !json_path_bool(member, "status.connected", false)
+                               ? "Disconnected"
+                               : json_path_cstr(member, "status.role"),
+                           json_path_cstr(status, "version"),
+                           !appliance                    ? ""
+                           : json_bool(appliance, false) ? "appliance"
+                                                         : "host",
+                           restarts, NULL);
+    json_set_i64(table->arena, item, "restarts", count);
 }
 
 static void print_summary(const struct examination *e)
@@ -258,6 +260,32 @@ static void print_summary(const struct examination *e)
         terminal_line(stdout, "Expiry: %s.", text);
 }
 
+static int print_document(struct session *s, const struct examination *e, struct json *nodes,
+                          struct err *err)
+{
+    const struct health_cluster *c = &e->cluster;
+    struct arena *a = s->arena;
+    struct json *document = json_new(a, JSON_OBJECT);
+    char when[TIME_TEXT];
+    json_set_bool(a, document, "healthy", !json_count(c->report.problems));
+    json_set(a, document, "nodes", nodes);
+    struct json *members = json_object_at(a, document, "members");
+    json_set_i64(a, members, "voting", c->voters);
+    json_set_i64(a, members, "connected", c->connected);
+    json_set_i64(a, members, "mayFail", health_cluster_spare_members(c));
+    json_set_cstr(a, members, "leader", c->voters ? c->leader : "");
+    struct json *expiry = json_object_at(a, document, "expiry");
+    const int64_t times_ms[] = {e->ca_expiry_ms, e->own_expiry_ms, c->first_expiry_ms};
+    static const char keys[][8] = {"ca", "user", "node"};
+    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
+        time_format(times_ms[i] * 1000, when);
+        json_set_cstr(a, expiry, keys[i], times_ms[i] ? when : "");
+    }
+    json_set(a, document, "problems", c->report.problems);
+    json_set(a, document, "notes", c->report.notes);
+    return terminal_print_document(s->output, a, document, err);
+}
+
 static int print_report(struct session *s, const struct examination *e, struct err *err)
 {
     const struct health_report *report = &e->cluster.report;
@@ -269,13 +297,16 @@ static int print_report(struct session *s, const struct examination *e, struct e
     for (const struct json *m = first_item(e->members); m; m = m->next)
         if (!list_find(e->nodes, object_name(m)))
             add_node(&table, e, object_name(m), NULL);
+    if (s->output)
+        return print_document(s, e, table.items, err);
+    const struct json *notes = health_report_merge_notes(report);
     const int rc = terminal_table_print(&table, err);
     if (rc < 0)
         return rc;
     putchar('\n');
     print_summary(e);
-    for (const struct json *line = json_first(report->notes); line; line = line->next)
-        terminal_line(stdout, "Note: %s", json_path_cstr(line, "message"));
+    for (const struct json *line = json_first(notes); line; line = line->next)
+        terminal_line(stdout, "Note: %s", json_cstr(line));
     for (const struct json *line = json_first(report->problems); line; line = line->next)
         terminal_line(stdout, "Problem: %s", json_path_cstr(line, "message"));
     terminal_line(stdout, "The cluster is %s.",

@@ -145,7 +145,13 @@ int options_main(const struct args *a)
 
 int version_main(const struct args *a)
 {
-    (void)a;
-    printf("keelson %s\n", keelson_version);
-    return terminal_exit_status(0, NULL);
+    struct json *document = json_new(a->arena, JSON_OBJECT);
+    struct err err = {0};
+    int rc = 0;
+    json_set_cstr(a->arena, document, "version", keelson_version);
+    if (a->flags[FLAG_OUTPUT])
+        rc = terminal_print_document(a->flags[FLAG_OUTPUT], a->arena, document, &err);
+    else
+        printf("keelson %s\n", keelson_version);
+    return terminal_exit_status(rc, &err);
 }

@@ -76,16 +76,26 @@ static int load_through_copy(struct session *s, const struct json *nodes, int fd
     return rc;
 }
 
+/* As far as load_into_each reads them. */
+static const struct json *named_nodes(struct arena *a, const char *names)
+{
+    struct json *nodes = json_new(a, JSON_ARRAY);
+    for (struct str rest = str_of(names), name; str_split(&rest, ',', &name);)
+        json_set_path(a, json_append(a, nodes, json_new(a, JSON_OBJECT)), "metadata.name",
+                      json_new_str(a, name));
+    return nodes;
+}
+
 static int load(struct session *s, const char *node, const char *archive, struct err *err)
 {
-    const struct json *nodes = NULL;
+    const struct json *nodes = named_nodes(s->arena, node);
     struct session_upload upload;
     int rc = input_open(archive, &upload.fd, &upload.size_bytes, err);
     if (rc < 0)
         return rc;
-    if (node)
+    if (json_count(nodes) == 1)
         rc = load_into(s, node, &upload, err);
-    else if ((rc = session_get_nodes(s, &nodes, err)) == 0)
+    else if (node || (rc = session_get_nodes(s, &nodes, err)) == 0)
         rc = json_count(nodes) > 1 && upload.size_bytes < 0
                  ? load_through_copy(s, nodes, upload.fd, err)
                  : load_into_each(s, nodes, &upload, err);

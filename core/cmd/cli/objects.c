@@ -17,6 +17,7 @@ struct objects {
     const char *ns;
     struct backup_info info;
     uint64_t listed;
+    struct json *items; /* with --output */
     /* restore */
     struct restore_options options;
     bool other_cluster;
@@ -57,6 +58,16 @@ static int list_value(void *ctx, struct store_value *v, struct err *err)
     if (!restore_key_parse(store_value_key(v), store_value_bytes(v), &k) ||
         (o->ns && !str_is(k.ns, o->ns)))
         return 0;
+    if (o->s.output) {
+        struct arena *a = &o->s.memory;
+        struct json *item = json_append(a, o->items, json_new(a, JSON_OBJECT));
+        json_set_str(a, item, "group", k.group);
+        json_set_str(a, item, "resource", k.plural);
+        json_set_str(a, item, "namespace", k.ns);
+        json_set_str(a, item, "name", k.name);
+        o->listed++;
+        return 0;
+    }
     const struct str ns = k.ns.n ? k.ns : STR("-");
     if (!o->listed++)
         terminal_line(stdout, "%-20s OBJECT", "NAMESPACE");
@@ -72,11 +83,14 @@ int objects_list_main(const struct args *a)
     struct err err = {0};
     if (!take_flags(&o, a))
         return 2;
+    o.items = json_new(o.s.arena, JSON_ARRAY);
     int rc = o.backup.from ? session_open(&o.s, &err) : 0;
     if (rc == 0 && (rc = objects_backup_read(&o.s, &o.backup, &visitor, &o.info, &err)) == 0)
         describe(&o.info);
     if (rc == 0 && o.ns && !o.listed)
         rc = err_set(&err, E_NOT_FOUND, "the backup has no objects in namespace %s", o.ns);
+    if (rc == 0 && o.s.output)
+        rc = terminal_print_items(o.s.output, o.s.arena, o.items, &err);
     return session_finish(&o.s, rc, &err);
 }
 

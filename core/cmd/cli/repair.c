@@ -69,12 +69,19 @@ struct rows {
     const struct json *at[SORTED_ROWS];
     size_t count;
     bool printed;
+    struct arena *lasting;
+    struct json *items; /* NULL without --output */
 };
 
 static int print_rows(struct rows *r, struct err *err)
 {
     qsort(r->at, r->count, sizeof r->at[0], r->table->compare);
-    const int rc = r->table->print(r->table->ctx, &r->arena, r->at, r->count, err);
+    for (size_t i = 0; r->items && i < r->count; i++) {
+        struct json *item = json_append(r->lasting, r->items, json_clone(r->lasting, r->at[i]));
+        if (r->table->complete)
+            r->table->complete(r->table->ctx, r->lasting, item);
+    }
+    const int rc = r->items ? 0 : r->table->print(r->table->ctx, &r->arena, r->at, r->count, err);
     arena_clear(&r->arena);
     r->count = 0;
     r->printed = true;
@@ -108,6 +115,8 @@ int repair_print(struct session *s, const char *node, const char *path,
     if (!r)
         return err_set(err, E_NOMEM, "out of memory");
     r->table = table;
+    r->lasting = s->arena;
+    r->items = s->output ? json_new(s->arena, JSON_ARRAY) : NULL;
     buf_init(&r->pending, BUFFER_MAX_BYTES);
     arena_init(&r->arena, SESSION_ARENA_BYTES);
     int rc = repair_send(s, node,
@@ -118,7 +127,7 @@ int repair_print(struct session *s, const char *node, const char *path,
     }
     buf_done(&r->pending);
     arena_done(&r->arena);
-    return rc;
+    return rc == 0 && s->output ? terminal_print_items(s->output, s->arena, r->items, err) : rc;
 }
 
 /* ---- files ---- */

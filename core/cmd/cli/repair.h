@@ -18,8 +18,10 @@ struct repair_table {
     int (*print)(void *ctx, struct arena *a, const struct json *const *rows, size_t count,
                  struct err *err);
     void *ctx;
+    /* With --output, the rows are the items. This may add to each; or NULL. */
+    void (*complete)(void *ctx, struct arena *a, struct json *item);
 };
-/* For a response in lines of JSON. After a failure, it prints what has arrived. */
+/* For a response in lines of JSON. After a failure, a table has what has arrived. */
 int repair_print(struct session *s, const char *node, const char *path,
                  const struct repair_table *table, struct err *err) MUST_CHECK;
 

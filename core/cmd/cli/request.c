@@ -21,8 +21,8 @@ struct exchange {
     const struct session_request *r;
     struct url_request *request; /* NULL once it has ended */
     struct http_header headers[LIMIT_HEADER_COUNT];
-    size_t header_count; /* may exceed the array */
-    bool uploading;
+    size_t header_count;       /* may exceed the array */
+    bool uploading, announced; /* announced: that the response is late */
     uint64_t done_bytes, total_bytes;
     struct err failure;
 };
@@ -127,6 +127,8 @@ static void on_head(void *ctx, const struct http_head *head, const struct url_re
     char date[64];
     struct tm tm = {0};
     s->status = result->status;
+    if (x->announced)
+        progress_clear(&s->progress);
     x->uploading = false;
     if (x->r->sink && head->content_length > 0)
         x->total_bytes = (uint64_t)head->content_length;
@@ -225,8 +227,17 @@ static int transfer(struct exchange *x, struct str body, struct err *err)
     if (rc == 0 &&
         (rc = url_request_start(outbound_client_urls(s->outbound), &o, &x->request, err)) < 0)
         return rc;
-    while (rc == 0 && x->request && !x->failure.code)
+    const int64_t began_ms = loop_now_ms(s->loop);
+    while (rc == 0 && x->request && !x->failure.code) {
+        /* Some requests have no time limit, since a node may work for long before it responds. */
+        if (!s->status && !x->uploading && s->outage_limit_ms &&
+            loop_now_ms(s->loop) - began_ms > s->outage_limit_ms) {
+            progress_update(&s->progress, "still waiting for a response from %s", s->config.server);
+            x->announced = true;
+        }
         rc = loop_turn(s->loop, 1000);
+    }
+    s->outage_began_ms = s->status ? 0 : s->outage_began_ms ?: began_ms;
     url_request_cancel(x->request);
     if (rc < 0)
         return err_set(err, E_INTERNAL, "event loop: %s", err_text(rc));

@@ -18,6 +18,7 @@ enum {
     POLL_MAX_MS = 1000,
     /* An API server that has just started may not know its users' permissions yet. */
     DENIED_GRACE_MS = 30 * 1000,
+    OUTAGE_REQUEST_TIMEOUTS = 4, /* outlasts a restart of the control plane */
 };
 
 void session_init(struct session *s, const struct args *a)
@@ -34,7 +35,13 @@ void session_init(struct session *s, const struct args *a)
                                     .insecure = a->flags[FLAG_INSECURE_SKIP_TLS_VERIFY]},
                           .request_timeout_ms =
                               args_duration_ms(a, FLAG_REQUEST_TIMEOUT, REQUEST_TIMEOUT_MS),
+                          .output = a->flags[FLAG_OUTPUT],
+                          .outlasts_outages = !a->command,
                           .arena = &s->memory};
+    const struct cli_flag *f;
+    for (size_t i = 0; a->command && (f = cli_flag_at(a->command, i)); i++)
+        s->outlasts_outages |= f->id == FLAG_TIMEOUT;
+    s->outage_limit_ms = OUTAGE_REQUEST_TIMEOUTS * s->request_timeout_ms;
     arena_init(&s->memory, SESSION_ARENA_BYTES);
     buf_init(&s->body, RESPONSE_MAX_BYTES);
     progress_init(&s->progress);
@@ -219,6 +226,23 @@ int session_pause(struct session *s, int64_t delay_ms, struct err *err)
     return rc < 0 ? err_set(err, E_INTERNAL, "event loop: %s", err_text(rc)) : 0;
 }
 
+/* After a transient failure, which `err` has. */
+static int report_outage(struct session *s, struct err *err)
+{
+    const int64_t ms = s->outage_began_ms ? loop_now_ms(s->loop) - s->outage_began_ms : 0;
+    const bool gone = s->outage_limit_ms && ms >= s->outage_limit_ms;
+    if (gone && !s->outlasts_outages)
+        return err_wrap(err, -E_UNAVAILABLE, "%s has not responded for %lld seconds",
+                        s->config.server, (long long)ms / 1000);
+    if (ms >= 60 * 1000)
+        progress_update(&s->progress,
+                        "waiting for the API, which has not responded for %lld min: %s",
+                        (long long)ms / 60000, err->text);
+    else
+        progress_update(&s->progress, "waiting for the API: %s", err->text);
+    return 0;
+}
+
 int session_wait(struct session *s, int64_t timeout_ms,
                  int (*check)(struct session *s, void *ctx, struct err *err), void *ctx,
                  struct err *err)
@@ -240,10 +264,8 @@ int session_wait(struct session *s, int64_t timeout_ms,
         if (session_is_transient(rc))
             outage_ms = now_ms;
         if (session_is_transient(rc) ||
-            (denied && outage_ms >= 0 && now_ms - outage_ms < DENIED_GRACE_MS)) {
-            progress_update(&s->progress, "waiting for the API: %s", err->text);
-            rc = 0;
-        }
+            (denied && outage_ms >= 0 && now_ms - outage_ms < DENIED_GRACE_MS))
+            rc = report_outage(s, err);
         if (rc == 0 && timeout_ms && now_ms - began_ms >= timeout_ms)
             rc = err_set(err, E_TIMEOUT, "timed out: %s", s->progress.last);
         if (rc == 0)

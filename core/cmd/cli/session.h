@@ -23,6 +23,10 @@ enum { SESSION_ARENA_BYTES = 1024 * 1024 * 1024 };
 struct session {
     struct kubeconfig_flags flags;
     int64_t request_timeout_ms; /* 0: none */
+    const char *output;         /* --output, or NULL */
+    int64_t outage_limit_ms;    /* see session_wait; 0: none */
+    bool outlasts_outages;      /* the user limits the waiting with --timeout */
+    int64_t outage_began_ms;    /* since when no request has had a response; 0: the last one had */
     struct arena memory;        /* lives as long as the session */
     struct arena *arena;        /* holds responses: `memory`, or that of a round of session_wait */
     struct kubeconfig config;
@@ -101,7 +105,8 @@ bool session_is_transient(int rc);
 int session_pause(struct session *s, int64_t delay_ms, struct err *err) MUST_CHECK;
 /* Calls check until it returns 1, with an arena that is cleared after each call. It returns 0 to be
  * called again, and so does a transient failure, which is shown as progress. timeout_ms: 0 for no
- * limit; -E_TIMEOUT names the last state. */
+ * limit; -E_TIMEOUT names the last state. Once the server has not responded for outage_limit_ms, it
+ * fails with -E_UNAVAILABLE, or with outlasts_outages says so each minute. */
 int session_wait(struct session *s, int64_t timeout_ms,
                  int (*check)(struct session *s, void *ctx, struct err *err), void *ctx,
                  struct err *err) MUST_CHECK;

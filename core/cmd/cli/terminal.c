@@ -8,8 +8,10 @@
 #include "lib/base/assert.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/utf8.h"
+#include "lib/codec/yaml/yaml.h"
 
 enum { LINE_MAX_BYTES = 4096, ESCAPED_MAX_BYTES = 1024 * 1024, COLUMN_GAP = 3 };
+enum { DOCUMENT_MAX_BYTES = 1024 * 1024 * 1024 };
 
 /* C1 controls, line separators, and what changes the direction of text. */
 static bool is_control(uint32_t c)
@@ -76,41 +78,100 @@ int terminal_exit_status(int rc, const struct err *err)
 
 const char *terminal_size(uint64_t bytes, char ret_text[TERMINAL_SIZE_TEXT])
 {
-    const bool mebi = bytes >= 1 << 20;
-    STR_MUST_FORMAT(ret_text, TERMINAL_SIZE_TEXT, "%.1f %s",
-                    (double)bytes / (mebi ? 1 << 20 : 1 << 10), mebi ? "MiB" : "KiB");
+    const char *prefix = "KMGTPE";
+    double size = (double)bytes / 1024;
+    while (size >= 1023.95) { /* from there, it would be rounded to 1024.0 */
+        size /= 1024;
+        prefix++;
+    }
+    if (bytes < 1024)
+        STR_MUST_FORMAT(ret_text, TERMINAL_SIZE_TEXT, "%u B", (unsigned)bytes);
+    else
+        STR_MUST_FORMAT(ret_text, TERMINAL_SIZE_TEXT, "%.1f %ciB", size, *prefix);
     return ret_text;
+}
+
+int terminal_print_document(const char *format, const struct arena *a, const struct json *document,
+                            struct err *err)
+{
+    CLEANUP_BUF struct buf text = {0};
+    buf_init(&text, DOCUMENT_MAX_BYTES);
+    if (cstr_eq(format, "yaml"))
+        yaml_write(&text, document);
+    else
+        json_write_pretty(&text, document);
+    if (a->failed || text.failed)
+        return err_set(err, E_NOMEM, "out of memory");
+    /* Both writers put such characters only between double quotes. */
+    for (struct str rest = str_trim(buf_str(&text)); rest.n;) {
+        const size_t length = utf8_length(rest.p, rest.n) ?: 1;
+        const uint32_t c = length > 1 ? utf8_decode(rest.p, length) : (unsigned char)rest.p[0];
+        if (c == 0x7f || is_control(c))
+            printf("\\u%04x", c);
+        else
+            fwrite(rest.p, 1, length, stdout);
+        rest = str_make(rest.p + length, rest.n - length);
+    }
+    putchar('\n');
+    return 0;
+}
+
+int terminal_print_items(const char *format, struct arena *a, struct json *items, struct err *err)
+{
+    struct json *document = json_new(a, JSON_OBJECT);
+    json_set(a, document, "items", items);
+    return terminal_print_document(format, a, document, err);
 }
 
 /* ---- tables ---- */
 
-static void add_row(struct terminal_table *t, va_list ap)
+/* "REQUESTED BY" is requestedBy. */
+static struct str key_of(struct arena *a, const struct json *heading)
 {
+    char *key = arena_zalloc(a, json_str(heading).n + 1);
+    size_t n = 0;
+    for (const char *p = json_cstr(heading); key && *p; p++)
+        key[n++] = *p == ' ' ? *++p : (char)(*p | ('a' - 'A'));
+    return str_make(key ? key : "", n);
+}
+
+static struct json *add_row(struct terminal_table *t, va_list ap)
+{
+    const struct json *heading = json_first(json_first(t->rows));
+    struct json *item =
+        heading ? json_append(t->arena, t->items, json_new(t->arena, JSON_OBJECT)) : NULL;
     struct json *row = json_append(t->arena, t->rows, json_new(t->arena, JSON_ARRAY));
     for (const char *text; (text = va_arg(ap, const char *));) {
         CLEANUP_BUF struct buf cell = {0};
         buf_init(&cell, ESCAPED_MAX_BYTES);
         terminal_escape(&cell, str_of(text[0] ? text : "-"), false);
         json_append(t->arena, row, json_new_str(t->arena, buf_str(&cell)));
+        if (heading) {
+            json_set_key(t->arena, item, key_of(t->arena, heading), json_new_cstr(t->arena, text));
+            heading = heading->next;
+        }
     }
     ASSERT(json_count(row) <= TERMINAL_COLUMNS_MAX);
+    return item;
 }
 
 void terminal_table_init(struct terminal_table *t, struct arena *a, ...)
 {
     va_list ap;
-    *t = (struct terminal_table){.arena = a, .rows = json_new(a, JSON_ARRAY)};
+    *t = (struct terminal_table){
+        .arena = a, .rows = json_new(a, JSON_ARRAY), .items = json_new(a, JSON_ARRAY)};
     va_start(ap, a);
     add_row(t, ap);
     va_end(ap);
 }
 
-void terminal_table_add(struct terminal_table *t, ...)
+struct json *terminal_table_add(struct terminal_table *t, ...)
 {
     va_list ap;
     va_start(ap, t);
-    add_row(t, ap);
+    struct json *item = add_row(t, ap);
     va_end(ap);
+    return item;
 }
 
 static size_t width_of(const struct json *cell)
@@ -139,6 +200,12 @@ int terminal_table_print(const struct terminal_table *t, struct err *err)
         putchar('\n');
     }
     return 0;
+}
+
+int terminal_table_report(const struct terminal_table *t, const char *format, struct err *err)
+{
+    return format ? terminal_print_items(format, t->arena, t->items, err)
+                  : terminal_table_print(t, err);
 }
 
 /* ---- confirmation ---- */

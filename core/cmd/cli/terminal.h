@@ -24,6 +24,13 @@ int terminal_exit_status(int rc, const struct err *err);
 enum { TERMINAL_SIZE_TEXT = 24 };
 const char *terminal_size(uint64_t bytes, char ret_text[TERMINAL_SIZE_TEXT]); /* "1.5 MiB" */
 
+/* The result of a command with --output. format: json or yaml. Fails if the arena has failed. */
+int terminal_print_document(const char *format, const struct arena *a, const struct json *document,
+                            struct err *err) MUST_CHECK;
+/* The same for {"items": ITEMS}. */
+int terminal_print_items(const char *format, struct arena *a, struct json *items,
+                         struct err *err) MUST_CHECK;
+
 /* ---- tables ---- */
 
 enum { TERMINAL_COLUMNS_MAX = 8 };
@@ -31,12 +38,17 @@ enum { TERMINAL_COLUMNS_MAX = 8 };
 struct terminal_table {
     struct arena *arena;
     struct json *rows;
+    struct json *items; /* for --output: each row's texts, by their headings in camel case */
 };
 
-/* Both take one string for each column, ended by NULL. */
+/* Both take one string for each column, ended by NULL. The row's item is returned, so that
+ * the caller can put numbers and lists in place of texts. */
 void terminal_table_init(struct terminal_table *t, struct arena *a, ...) __attribute__((sentinel));
-void terminal_table_add(struct terminal_table *t, ...) __attribute__((sentinel));
+struct json *terminal_table_add(struct terminal_table *t, ...) __attribute__((sentinel));
 int terminal_table_print(const struct terminal_table *t, struct err *err) MUST_CHECK;
+/* The table, or its items unless `format` is NULL. */
+int terminal_table_report(const struct terminal_table *t, const char *format,
+                          struct err *err) MUST_CHECK;
 
 /* ---- confirmation ---- */
 

@@ -339,14 +339,17 @@ static int list(struct session *s, struct err *err)
         const struct json *data = json_get(e, "data");
         const struct str expiration = decode(s->arena, json_get(data, "expiration"));
         const bool expired = time_text_ms(expiration, 0) <= s->server_time_ms;
-        terminal_table_add(&table, decode(s->arena, json_get(data, "token-id")).p,
-                           admitted(decode(s->arena, json_get(data, "auth-extra-groups"))),
-                           !expiration.n ? "never"
-                           : expired     ? "expired"
-                                         : expiration.p,
-                           decode(s->arena, json_get(data, "description")).p, NULL);
+        struct json *item =
+            terminal_table_add(&table, decode(s->arena, json_get(data, "token-id")).p,
+                               admitted(decode(s->arena, json_get(data, "auth-extra-groups"))),
+                               !expiration.n ? "never"
+                               : expired     ? "expired"
+                                             : expiration.p,
+                               decode(s->arena, json_get(data, "description")).p, NULL);
+        json_set_str(s->arena, item, "expires", expiration);
+        json_set_bool(s->arena, item, "expired", expiration.n && expired);
     }
-    return terminal_table_print(&table, err);
+    return terminal_table_report(&table, s->output, err);
 }
 
 int token_list_main(const struct args *a)

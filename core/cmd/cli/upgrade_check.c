@@ -49,6 +49,17 @@ static void print(const struct json *found, size_t max_names)
     }
 }
 
+static int print_document(struct session *s, const struct json *found, struct err *err)
+{
+    struct json *items = json_new(s->arena, JSON_ARRAY);
+    for (const struct json *change = json_first(found); change; change = change->next) {
+        struct json *item = json_append(s->arena, items, json_new(s->arena, JSON_OBJECT));
+        json_set_str(s->arena, item, "change", change->key);
+        json_set(s->arena, item, "objects", json_clone(s->arena, change));
+    }
+    return terminal_print_items(s->output, s->arena, items, err);
+}
+
 /* Takes the result of a request. A path that is forbidden or not served does not end the search. */
 static int tolerate(const struct session *s, const struct search *search, const char *path, int rc)
 {
@@ -94,12 +105,17 @@ static int report(struct session *s, size_t max_names, struct err *err)
         forbidden = arena_printf(s->arena, "%s " STR_FMT, forbidden, STR_ARG(f->key));
     if (!forbidden || s->arena->failed)
         return err_set(err, E_NOMEM, "out of memory");
-    print(search.found, max_names);
+    if (!s->output)
+        print(search.found, max_names);
+    else if (print_document(s, search.found, err) < 0)
+        return -E_NOMEM;
     if (forbidden[0])
         return err_set(err, E_FORBIDDEN,
                        "you may not read these, so they were not checked:%s; run the check as a "
                        "cluster administrator",
                        forbidden);
+    if (s->output)
+        return 0;
     if (!json_count(search.found))
         terminal_line(stdout, "No object was found that the changes of " UPGRADE_CHANGES_RELEASE
                               " affect.");

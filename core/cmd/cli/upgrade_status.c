@@ -16,6 +16,8 @@ static int explain_failure(const struct json *upgrade, struct err *err)
                    json_path_cstr(upgrade, "status.message"));
 }
 
+static int print_status(struct session *s, const struct json *upgrade, struct err *err);
+
 /* ---- following ---- */
 
 struct follower {
@@ -46,6 +48,8 @@ static int check_finished(struct session *s, void *ctx, struct err *err)
     const long long done = json_path_i64(upgrade, "status.upgradedNodes", 0);
     const long long total = json_path_i64(upgrade, "status.totalNodes", 0);
     show_nodes(s, f, upgrade);
+    if (s->output && upgrade_is_finished(upgrade))
+        return print_status(s, upgrade, err) ?: 1;
     if (cstr_eq(phase_of(upgrade), "Failed"))
         return explain_failure(upgrade, err);
     if (!upgrade_is_finished(upgrade)) {
@@ -107,7 +111,7 @@ static void print_window(struct session *s, const struct json *upgrade)
                       text_or(window, "timeZone", "UTC"), next[0] ? "; opens at " : "", next);
 }
 
-static int print_status(struct session *s, const struct json *upgrade, struct err *err)
+static int print_table(struct session *s, const struct json *upgrade, struct err *err)
 {
     const char *message = json_path_cstr(upgrade, "status.message");
     const char *backup = json_path_cstr(upgrade, "status.backup");
@@ -123,7 +127,14 @@ static int print_status(struct session *s, const struct json *upgrade, struct er
         terminal_table_add(&table, json_path_cstr(n, "name"), json_path_cstr(n, "phase"),
                            json_path_cstr(n, "previousVersion"), json_path_cstr(n, "message"),
                            NULL);
-    const int rc = terminal_table_print(&table, err);
+    return terminal_table_print(&table, err);
+}
+
+static int print_status(struct session *s, const struct json *upgrade, struct err *err)
+{
+    progress_clear(&s->progress);
+    const int rc = s->output ? terminal_print_document(s->output, s->arena, upgrade, err)
+                             : print_table(s, upgrade, err);
     return rc == 0 && cstr_eq(phase_of(upgrade), "Failed") ? explain_failure(upgrade, err) : rc;
 }
 

@@ -55,7 +55,7 @@ static int find(struct session *s, struct deleted *d, struct err *err)
     return count ? 0
                  : err_set(err, E_NOT_FOUND,
                            "no node keeps a deleted volume of %s; check --namespace, or list them "
-                           "with keelson disk usage",
+                           "with keelson volume list",
                            d->word);
 }
 

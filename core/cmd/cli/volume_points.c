@@ -82,14 +82,15 @@ static void add_row(struct terminal_table *table, const struct row *r)
                                           [POINT_OF_PREDECESSOR] = "predecessor",
                                           [POINT_OF_OTHER_CLUSTER] = "other"};
     const struct json *point = r->point;
-    terminal_table_add(table,
-                       arena_printf(table->arena, "%.*s", POINT_SHORT_ID_DIGITS,
-                                    json_path_cstr(point, "snapshot")),
-                       json_path_cstr(point, "backupName"), json_path_cstr(point, "time"),
-                       json_path_cstr(point, "readTime"), json_path_cstr(point, "node"),
-                       origins[point_query_origin(&r->source->query, r->source->backup, point)],
-                       json_path_bool(point, "incomplete", false) ? "incomplete" : "complete",
-                       NULL);
+    struct json *item = terminal_table_add(
+        table,
+        arena_printf(table->arena, "%.*s", POINT_SHORT_ID_DIGITS,
+                     json_path_cstr(point, "snapshot")),
+        json_path_cstr(point, "backupName"), json_path_cstr(point, "time"),
+        json_path_cstr(point, "readTime"), json_path_cstr(point, "node"),
+        origins[point_query_origin(&r->source->query, r->source->backup, point)],
+        json_path_bool(point, "incomplete", false) ? "incomplete" : "complete", NULL);
+    json_set_cstr(table->arena, item, "snapshot", json_path_cstr(point, "snapshot"));
 }
 
 static int print_points(struct session *s, const struct points *p, struct err *err)
@@ -104,7 +105,7 @@ static int print_points(struct session *s, const struct points *p, struct err *e
         for (const struct json *point = json_first(json_path(from->query.job, "status.points"));
              point; point = point->next)
             rows[count++] = (struct row){from, point};
-    if (!count)
+    if (!count && !s->output)
         return 0;
     qsort(rows, count, sizeof *rows, newest_first);
     struct terminal_table table;
@@ -112,7 +113,7 @@ static int print_points(struct session *s, const struct points *p, struct err *e
                         "FILES", NULL);
     for (size_t i = 0; i < count; i++)
         add_row(&table, &rows[i]);
-    return terminal_table_print(&table, err);
+    return terminal_table_report(&table, s->output, err);
 }
 
 static void report_no_points(struct session *s, const struct points *p)

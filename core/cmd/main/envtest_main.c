@@ -124,7 +124,7 @@ static int run(struct program *p, bool is_etcd, const struct json *flags)
     int rc = poll_epoll_open(&poll);
     if (rc < 0 || (rc = loop_new(poll, &p->loop)) < 0)
         return err_set(&p->failure, -rc, "event loop: %s", err_text(rc));
-    p->directory = json_path_cstr(flags, is_etcd ? "data-dir" : "cert-dir");
+    p->directory = json_cstr(json_get(flags, is_etcd ? "data-dir" : "cert-dir"));
     loop_timer_init(&p->parent_check, check_parent, p);
     loop_timer_set(p->loop, &p->parent_check, PARENT_CHECK_MS);
     rc = is_etcd ? envtest_etcd_start(&p->arena, flags, p->loop, net_socket(), &p->failure)

@@ -29,6 +29,10 @@ enum api_severity {
  * 1,024 messages of up to 700 bytes. */
 void api_problem_set(struct api *api, const char *key, enum api_severity severity,
                      const char *format, ...) __attribute__((format(printf, 4, 5)));
+/* After api_problem_set: the fault concerns this object of a built-in resource, and not the member.
+ * reason: a few words, without a comma. Other resources, and an empty name, have no effect. */
+void api_problem_about(struct api *api, const char *key, const char *reason, const char *plural,
+                       struct str ns, struct str name);
 /* A warning that a shared pool has run short, which ends a minute after the last call. */
 void api_problem_note(struct api *api, const char *pool_name, const char *message);
 /* Accepts a key that is not set. */
@@ -47,7 +51,8 @@ void api_problems_free(struct api *api);
 void api_problems_tick(struct api *api);
 struct api_problem_state api_problems_state(const struct api *api);
 /* Adds the arrays "problems", "warnings" and, unless it is empty, "reconciles", with as many
- * messages as fit in max_bytes of JSON. A line counts those of a severity that do not. */
+ * messages as fit in max_bytes of JSON. A line counts those of a severity that do not. Also adds
+ * their objects, as about/problem_reports.h shows. */
 void api_problems_list(struct api *api, struct arena *a, size_t max_bytes, struct json *report);
 
 #endif

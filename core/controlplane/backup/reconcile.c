@@ -425,6 +425,7 @@ static void report(struct backups *b, const char *name, const char *why)
                         name, why);
     else
         api_problem_clear(b->o.api, key);
+    api_problem_about(b->o.api, key, "Copy missing", "backups", STR(""), str_of(name));
 }
 
 /* ---- the pass ---- */

@@ -183,6 +183,9 @@ static void report_rule(struct quarantine *q, const char *key, const struct cras
                            i ? ", " : ". Waiting for an index: ", q->dependents[i]);
     api_problem_set(q->o.api, key, applies ? API_PROBLEM : API_WARNING, "%s; %s%s", text,
                     consequence(rule), others);
+    const char *slash = strrchr(rule->crash.resource, '/');
+    api_problem_about(q->o.api, key, "Controller crashed", slash ? slash + 1 : rule->crash.resource,
+                      str_of(rule->crash.namespace), str_of(rule->crash.name));
 }
 
 /* What all members know is reported only by the leader. */

@@ -22,13 +22,13 @@ struct line {
     size_t count;
 };
 
-static void report(const struct failing_keys *f, unsigned line, const char *message)
+static void report(const struct failing_keys *f, unsigned line, const struct failure_report *what)
 {
     const struct failure_reporter *r = loop_failure_reporter(f->loop);
     char id[ID_BYTES];
     STR_MUST_FORMAT(id, sizeof id, "reconcile/%p/%u", (const void *)f, line);
     if (r->report)
-        r->report(r->ctx, id, line != LINE_CLUSTER, message);
+        r->report(r->ctx, id, what);
 }
 
 static void report_line(const struct failing_keys *f, unsigned number, const struct line *line)
@@ -45,7 +45,8 @@ static void report_line(const struct failing_keys *f, unsigned number, const str
     str_shorten_format(message, sizeof message, "the controller %s keeps failing on %s%s%s%s: %s",
                        f->controller, k->resource, k->resource[0] ? " " : "",
                        k->key + (k->key[0] == '/' && !strchr(k->key + 1, '/')), more, k->error);
-    report(f, number, message);
+    report(f, number,
+           &(struct failure_report){message, k->resource, k->key, number != LINE_CLUSTER});
 }
 
 static struct line *line_of(struct line lines[LINES], const struct failing_key *k)

@@ -55,6 +55,14 @@ static const char *phase_of(const struct json *object)
     return phase[0] ? phase : "Pending";
 }
 
+static struct json *named(struct health_cluster *c, const char *name)
+{
+    struct arena *a = c->report.arena;
+    struct json *object = json_new(a, JSON_OBJECT);
+    json_set_path(a, object, "metadata.name", json_new_cstr(a, name));
+    return object;
+}
+
 /* Copies what health_cluster_finish reads. */
 static void keep(struct arena *a, struct json *list, const struct json *object)
 {
@@ -320,21 +328,45 @@ void health_cluster_add(struct health_cluster *c, enum health_kind_id kind,
 }
 
 /* Failing reconciles have a reason of their own, so that a notifier does not take the control
- * plane's next problem for a change of their alert. */
-static struct health_finding finding_of_lines(struct str list)
+ * plane's next problem for a change of their alert. subject: see about/problem_reports.h; or "". */
+static void add_line(struct health_cluster *c, const char *member, struct str list,
+                     const char *line, struct str subject)
 {
-    if (str_is(list, "reconciles"))
-        return about(HEALTH_MEMBERS, NULL, true, "Reconcile failing", NULL);
-    return about(HEALTH_MEMBERS, NULL, str_is(list, "problems"), "Control plane", NULL);
+    enum { REASON, API_VERSION, KIND, NAMESPACE, PARTS };
+    struct arena *a = c->report.arena;
+    /* With an external etcd, there are no Member objects. */
+    struct json *object = named(c, json_get(c->members, member) ? member : "");
+    struct json *metadata = json_get(object, "metadata");
+    const bool reconcile = str_is(list, "reconciles");
+    struct health_finding finding =
+        about(HEALTH_MEMBERS, object, reconcile || str_is(list, "problems"),
+              reconcile ? "Reconcile failing" : "Control plane", NULL);
+    struct str parts[PARTS];
+    size_t count = 0;
+    while (count < PARTS && str_split(&subject, ',', &parts[count]))
+        count++;
+    if (subject.n) { /* the name */
+        finding.reason = arena_str(a, parts[REASON]).p;
+        finding.subject.api_version = arena_str(a, parts[API_VERSION]).p;
+        finding.subject.kind = arena_str(a, parts[KIND]).p;
+        json_set_str(a, metadata, "namespace", parts[NAMESPACE]);
+        json_set_str(a, metadata, "name", subject);
+    }
+    json_set_cstr(a, health_report_add(&c->report, finding, "member %s: %s", member, line),
+                  "member", member);
 }
 
 void health_cluster_add_reports(struct health_cluster *c, const struct json *list)
 {
     for (const struct json *r = json_first(json_get(list, "items")); r; r = r->next)
-        for (const struct json *lines = json_first(r); lines; lines = lines->next)
-            for (const struct json *line = json_first(lines); line; line = line->next)
-                health_report_add(&c->report, finding_of_lines(lines->key), "member %s: %s",
-                                  json_path_cstr(r, "member"), json_cstr(line));
+        for (const struct json *lines = json_first(r); lines; lines = lines->next) {
+            unsigned index = 0;
+            for (const struct json *line = json_first(lines); line; line = line->next) {
+                const char *key = arena_printf(c->report.arena, "%s[%u]", lines->key.p, index++);
+                add_line(c, json_path_cstr(r, "member"), lines->key, json_cstr(line),
+                         json_str(json_get_str(r, str_of(key))));
+            }
+        }
 }
 
 unsigned health_cluster_spare_members(const struct health_cluster *c)
@@ -415,12 +447,12 @@ static void check_virtual_ip(struct health_cluster *c)
         return;
     for (const struct json *n = json_first(c->virtual_ips); n; n = n->next)
         if (!json_str(n).n && json_get(c->members, n->key.p))
-            health_report_add(&c->report, about(HEALTH_MEMBERS, NULL, true, "No virtual IP", NULL),
-                              "member %s lacks network.virtual_ip, which %s has, so nobody holds "
-                              "%s while it leads: set it in its keelson.yaml, or for all nodes in "
-                              "a NodeConfiguration",
-                              n->key.p, holder->key.p,
-                              json_cstr(json_get(c->virtual_ips, holder->key.p)));
+            health_report_add(
+                &c->report, about(HEALTH_MEMBERS, named(c, n->key.p), true, "No virtual IP", NULL),
+                "member %s lacks network.virtual_ip, which %s has, so nobody holds "
+                "%s while it leads: set it in its keelson.yaml, or for all nodes in "
+                "a NodeConfiguration",
+                n->key.p, holder->key.p, json_cstr(json_get(c->virtual_ips, holder->key.p)));
 }
 
 static void check_backup_passphrase(struct health_cluster *c)
@@ -432,12 +464,15 @@ static void check_backup_passphrase(struct health_cluster *c)
         return;
     for (const struct json *n = json_first(c->backup_passphrases); n; n = n->next)
         if (!json_bool(n, false) && json_get(c->members, n->key.p))
-            health_report_add(&c->report,
+            json_set_cstr(c->report.arena,
+                          health_report_add(
+                              &c->report,
                               about(HEALTH_BACKUPS, NULL, false, "No backup passphrase", NULL),
                               "member %s lacks backup.passphrase, which %s has, so while it leads, "
                               "backups fail or lack the cluster's keys; set it in its "
                               "keelson.yaml, or in a NodeConfiguration",
-                              n->key.p, holder->key.p);
+                              n->key.p, holder->key.p),
+                          "member", n->key.p);
 }
 
 /* An active schedule is judged by its own times, and an owner who has deleted all schedules has

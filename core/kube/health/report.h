@@ -19,8 +19,9 @@ enum { HEALTH_MESSAGE_BYTES = 3072 }; /* for several failing paths, each with it
 struct health_report {
     struct arena *arena; /* of the findings; check its `failed` at the end */
     int64_t now_ms;      /* by the cluster's clock */
-    /* Arrays of {reason, message, since, object: {apiVersion, kind, namespace, name}}. A message
-     * names its object. The subject is healthy without problems. */
+    /* Arrays of {reason, message, since, object: {apiVersion, kind, namespace, name}}, with
+     * `member` if one has reported it. A message names its object. The subject is healthy without
+     * problems. */
     struct json *problems, *notes;
     uint32_t max_findings;   /* in each array; 0: no limit */
     uint32_t omitted;        /* because of that limit */
@@ -41,9 +42,12 @@ struct health_finding {
 };
 
 void health_report_init(struct health_report *r, struct arena *a, int64_t now_ms);
-/* Copies all that it needs. */
-void health_report_add(struct health_report *r, struct health_finding finding, const char *fmt, ...)
-    PRINTF_LIKE(3, 4);
+/* Copies all that it needs. Returns the element, or NULL if it is omitted. */
+struct json *health_report_add(struct health_report *r, struct health_finding finding,
+                               const char *fmt, ...) PRINTF_LIKE(3, 4);
+/* The messages of the notes. One that several nodes or members have is there once, for the first,
+ * and ends with the others. */
+const struct json *health_report_merge_notes(const struct health_report *r);
 /* The message of the first problem, or "". */
 const char *health_report_first(const struct health_report *r);
 

@@ -8,10 +8,16 @@
 
 #include "lib/loop/loop.h"
 
+struct failure_report {
+    const char *message;
+    const char *resource, *key; /* of the object that it names: a plural or "", and a queue's key */
+    bool namespaced;            /* it concerns only objects in namespaces */
+};
+
 struct failure_reporter {
-    /* Sets the message of `id`, or clears it if the message is NULL. Both are copied.
-     * namespaced: it concerns only objects in namespaces. NULL: nobody listens. */
-    void (*report)(void *ctx, const char *id, bool namespaced, const char *message);
+    /* Sets the report of `id`, or clears it if `r` is NULL. Both are copied. NULL: nobody listens.
+     */
+    void (*report)(void *ctx, const char *id, const struct failure_report *r);
     void *ctx;
 };
 

@@ -41,6 +41,12 @@ struct dev_ports {
     size_t count;
 };
 
+enum { DEV_MOUNTS_MAX = 8 };
+
+struct dev_mount {
+    const char *source, *target; /* absolute, or both "" */
+};
+
 struct dev_plan {
     const char *name;
     const char *dir; /* absolute */
@@ -48,7 +54,7 @@ struct dev_plan {
     const char *control_config, *worker_config; /* the text of keelson.yaml */
     const char *resolver_settings;              /* lines of resolv.conf, without name servers */
     struct dev_ports published, host_ports;
-    const char *mount_source, *mount_target; /* absolute, or both "" */
+    struct dev_mount mounts[DEV_MOUNTS_MAX];
     /* One of the host's name servers; called for each query. index < DEV_NAME_SERVERS. */
     struct net_addr (*name_server)(unsigned index);
 };

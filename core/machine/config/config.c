@@ -5,6 +5,7 @@
 #include "lib/base/str_buffer.h"
 #include "lib/port/machine_size.h"
 #include "machine/config/config_keys.h"
+#include "machine/config/config_report.h"
 
 #define QUOTA_DEFAULT_MIN (64 * 1024 * 1024u)
 #define QUOTA_DEFAULT_MAX (8ull * 1024 * 1024 * 1024)
@@ -82,8 +83,7 @@ int config_settings(struct arena *a, const char *text, const struct json **ret_s
     return rc;
 }
 
-/* The key's path in earlier releases, which also differs when an enclosing key was renamed. */
-static void former_path(const struct config_key *k, struct buf *out)
+void config_former_path(const struct config_key *k, struct buf *out)
 {
     for (const char *part = k->path; *part;) {
         size_t n = strcspn(part, ".["), end = (size_t)(part - k->path) + n;
@@ -109,7 +109,7 @@ void config_describe_keys(struct buf *out)
             buf_printf(out, "    default: %s\n", k->default_text);
         CLEANUP_BUF struct buf former;
         buf_init(&former, CONFIG_FILE_MOST);
-        former_path(k, &former);
+        config_former_path(k, &former);
         if (!str_is(buf_str(&former), k->path))
             buf_printf(out, "    formerly: `" STR_FMT "`\n", STR_ARG(buf_str(&former)));
     }

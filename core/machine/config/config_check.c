@@ -348,3 +348,8 @@ const char *config_check_whole(struct config_value *v)
     const char *key = NULL, *expected = c->ca_pem[0] ? check_ca(c->ca_pem, &key) : NULL;
     return expected ? config_blame(v, key, expected) : config_take_cluster(v);
 }
+
+bool config_absence_matters(struct str section)
+{
+    return config_choice(CONFIG_CHOICES("cluster", "join", "restore", "store"), section);
+}

@@ -70,5 +70,7 @@ const char *config_check_image_gc(struct config_value *v);
 const char *config_check_disk_selector(struct config_value *v);
 const char *config_check_data_disk(struct config_value *v);
 const char *config_check_whole(struct config_value *v);
+/* Whether the rules between sections draw conclusions from the absence of this one. */
+bool config_absence_matters(struct str section);
 
 #endif

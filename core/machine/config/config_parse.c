@@ -8,6 +8,7 @@
 #include "machine/config/config_check.h"
 #include "machine/config/config_cluster.h"
 #include "machine/config/config_manifests.h"
+#include "machine/config/config_report.h"
 
 enum { WORDS_BYTES = 400, KEY_LIST_BYTES = 300, PATH_BYTES = 128 };
 
@@ -17,7 +18,17 @@ struct reading {
     const struct json *culprit; /* after a failure */
     struct err *expected;
     const struct json *tolerated; /* the value that config.tolerated is about */
+    struct collection *all;       /* NULL: the first mistake ends the reading */
 };
+
+struct collection {
+    const char *file;
+    struct yaml_marks marks;
+    struct json *root;
+    struct json *mistakes, *sections; /* as keys: the messages, and the sections that they are in */
+};
+
+static void collect(struct reading *r);
 
 static int wrong(struct reading *r, const struct json *v, const char *expected)
 {
@@ -27,6 +38,10 @@ static int wrong(struct reading *r, const struct json *v, const char *expected)
 
 static void tolerate(struct reading *r, const struct json *v, const char *expected)
 {
+    if (r->all) {
+        wrong(r, v, expected);
+        collect(r);
+    }
     if (r->tolerated)
         return;
     r->tolerated = v;
@@ -258,21 +273,28 @@ static int resolve_aliases(struct reading *r, const struct config_key *object, s
 
 static int read_value(struct reading *r, const struct config_key *k, struct json *v);
 
-static int read_parts(struct reading *r, const struct config_key *k, struct json *v)
+static int read_part(struct reading *r, const struct config_key *k, struct json *part)
 {
     char words[WORDS_BYTES];
-    for (struct json *part = json_first(v); part; part = part->next) {
-        const struct config_key *row = row_within(k, part->key);
-        if (!row)
-            return unknown(r, k, part);
-        if (k->type == CONFIG_MAP && k->ok && !k->ok(part->key))
-            return wrong(r, part, expectation(k, words));
-        int rc = k->type == CONFIG_OBJECT && json_absent(part) ? 0 : read_value(r, row, part);
-        if (rc < 0)
-            return rc;
-    }
-    int rc = resolve_aliases(r, k, v);
-    return rc < 0 ? rc : check_required(r, k, v);
+    const struct config_key *row = row_within(k, part->key);
+    if (!row)
+        return unknown(r, k, part);
+    if (k->type == CONFIG_MAP && k->ok && !k->ok(part->key))
+        return wrong(r, part, expectation(k, words));
+    return k->type == CONFIG_OBJECT && json_absent(part) ? 0 : read_value(r, row, part);
+}
+
+static int read_parts(struct reading *r, const struct config_key *k, struct json *v)
+{
+    int rc = 0;
+    for (struct json *part = json_first(v); part; part = part->next)
+        if (read_part(r, k, part) < 0) {
+            rc = -E_INVALID;
+            if (!r->all)
+                return rc;
+            collect(r);
+        }
+    return resolve_aliases(r, k, v) < 0 || check_required(r, k, v) < 0 ? -E_INVALID : rc;
 }
 
 static int read_value(struct reading *r, const struct config_key *k, struct json *v)
@@ -415,6 +437,45 @@ int config_read_text(struct arena *a, const char *file, struct str text, struct 
     if (r.tolerated)
         locate(file, &marks, r.tolerated, c->tolerated.problem, &c->tolerated.problem);
     *ret_root = root;
+    return 0;
+}
+
+/* Takes the mistake that `r` has, unless it is taken already. */
+static void collect(struct reading *r)
+{
+    struct collection *all = r->all;
+    struct err message = {0};
+    if (!r->culprit)
+        return;
+    locate(all->file, &all->marks, r->culprit, *r->expected, &message);
+    json_set_bool(r->arena, all->mistakes, message.text, true);
+    for (const struct json *s = json_first(all->root); s && json_is(all->root, JSON_OBJECT);
+         s = s->next)
+        if (find_path(s, r->culprit, (char[PATH_BYTES]){0}, PATH_BYTES))
+            json_set_key(r->arena, all->sections, s->key, json_new(r->arena, JSON_NULL));
+    r->culprit = NULL;
+}
+
+int config_read_mistakes(struct arena *a, const char *file, struct str text, struct config *c,
+                         struct json *mistakes, struct json **ret_root, struct err *err)
+{
+    struct collection all = {.file = file, .mistakes = mistakes};
+    struct reading r = {.arena = a, .config = c, .expected = &(struct err){0}, .all = &all};
+    const int rc = config_parse_yaml(a, text, &all.root, &all.marks, err);
+    if (rc < 0)
+        return err_wrap(err, rc, "%s", file);
+    *ret_root = all.root;
+    for (bool again = true; again;) {
+        all.sections = json_new(a, JSON_OBJECT);
+        if (read_file(&r, all.root) == 0)
+            return 1;
+        collect(&r);
+        again = json_count(all.sections);
+        for (const struct json *s = json_first(all.sections); s; s = s->next) {
+            json_remove_key(all.root, s->key);
+            again = again && !config_absence_matters(s->key);
+        }
+    }
     return 0;
 }
 

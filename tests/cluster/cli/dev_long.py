@@ -93,14 +93,18 @@ def a_cluster_starts_offline_and_follows_the_host_online(host: Host) -> None:
 
 def check_ports_and_files(host: Host, account: Account) -> None:
     before, shared = host.network(), account.home / "a dir, $shared"
-    account.run("mkdir", shared)
+    account.run("mkdir", shared, account.home / "first")
+    (account.home / "first/file").write_text("of the first mount")
     (shared / "large").write_bytes(LARGE)
     account.env["SECRET"] = "of the shell"
-    api = up(account, "--nodes", 2, "-p", "8080:80,8053:7000/udp", "--host-port", "5000,5001:6000,5353:6053/udp", "--mount", f"{shared}:/src")
+    api = up(account, "--nodes", 2, "-p8080:80", "-p", "8053:7000/udp", "--host-port", "5000,5001:6000,5353:6053/udp",
+             "--mount", f"{account.home}/first:/first", "--mount", f"{shared}:/src")
     same(host.network(), before)
     listening = {line.split()[4] for line in sh("ss -Hlntup").splitlines() if "inward-relay" in line}
     same(listening, {"127.0.0.1:8080", "127.0.0.1:8053", api.server})
 
+    run_pod(api, "first", "sleep 1000", "node1", volume={"hostPath": {"path": "/first"}})
+    has(pods.inside(api, "first", "cat /v/file"), "of the first mount")
     run_pod(api, "files", "httpd -f -p 8000 -h /v", "node2", volume={"hostPath": {"path": "/src"}})
     pods.inside(api, "files", "echo written >/v/new")
     same(((shared / "new").read_text(), (shared / "new").stat().st_uid), ("written\n", account.uid))

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """docs/recover/deleted.md on a node with local volumes: deleted objects and namespaces come back. Needs root."""
 
+import json
 import os
 import pty
 import subprocess
@@ -159,6 +160,8 @@ def a_bad_backup_changes_nothing(c: Node) -> None:
 
 def the_passphrase_comes_from_a_file_or_the_terminal(c: Node) -> None:
     has(c.keelson(f"objects list --file encrypted.backup --config {c.config}"), "secrets/password")
+    listed = json.loads(c.shell.script(f"keelson objects ls --file encrypted.backup --config {c.config} -nshop -o json 2>/dev/null"))["items"]
+    assert {"group": "", "resource": "secrets", "namespace": "shop", "name": "password"} in listed, listed
     has(c.keelson(f"objects list --file encrypted.backup --passphrase-file - <<<'{PASSPHRASE}'"), "secrets/password")
     has(c.keelson(f"objects list --file encrypted.backup --passphrase-file - <<<'\ufeff{PASSPHRASE} '"), "secrets/password")
     for typed, status in ((PASSPHRASE + "\n", 0), ("half\x03", 1)):

@@ -150,6 +150,7 @@ def points_are_listed_for_one_backup_or_all(h: Cluster) -> None:
     h.begin()
     h.use("app", "data", "log")
     has(h.volume("points data"), "shop/data has no backups")
+    has(h.volume("points data -o json"), '"items": []')
     runs = [h.back_up(version, "data", "log") for version in "12"]
     h.add_backup("weekly", namespaces=[NAMESPACE])
     runs.append(shop_of(h).back_up("weekly", "data", "log"))

@@ -149,7 +149,7 @@ def a_node_waits_for_a_tpm_that_is_missing(h: Nodes) -> None:
 
 def health_warns_until_a_node_has_a_passphrase(h: Nodes) -> None:
     def warned() -> list[str]:
-        return re.findall(r"Note: (\w+) loses its keys", h.shell.script("keelson health --wait"))
+        return re.findall(r'"message": "(\w+) loses its keys', h.shell.script("keelson health --wait -o json"))
     expect(h.encryption("node1")["recoveryPassphrase"], "backup.passphrase serves on a control plane node")
     same(warned(), ["node2"])
     h.shell.env["NODE"] = "node2"

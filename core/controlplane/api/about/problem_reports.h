@@ -5,6 +5,11 @@
  *   {"items": [{"member": NAME, "problems": [TEXT], "warnings": [TEXT], "reconciles": [TEXT]}]}
  *
  * "reconciles" is absent if none keeps failing. Release 0.4.0 shows its lines as notes.
+ * A line that concerns an object has a further member, such as
+ *
+ *   "problems[0]": "REASON,API-VERSION,KIND,NAMESPACE,NAME"
+ *
+ * which is a string because 0.4.0 shows the elements of any array or object as notes.
  *
  * A member's report is the store key "!problems/ID", which admission never sees. It has a fixed
  * size and exists before there is a fault, so a store at its quota still accepts changes to it.

@@ -168,6 +168,8 @@ void system_write_failed(struct api_request *r, int http, const char *message)
                     "%s needs a write that was rejected, %s; %s: %s", write->purpose, key,
                     r->write->hooks ? "exempt it from the policy or webhook" : "remove the cause",
                     message);
+    api_problem_about(r->api, key, "Write rejected", schema_resource_plural(r->resource),
+                      r->write->ns, r->write->name);
 }
 
 static void withdraw(struct api *api, const char *key)

@@ -40,6 +40,7 @@ void aggregate_report(struct aggregate *g, enum aggregate_document document, con
         api_problem_set(g->owner->api, key, API_WARNING, "%s cannot be read: %s; check its server", key, failure);
     else
         api_problem_clear(g->owner->api, key);
+    api_problem_about(g->owner->api, key, "Unavailable", "apiservices", STR(""), str_of(g->name));
 }
 
 void aggregate_report_unavailable(struct aggregate *g, const char *reason)
@@ -52,6 +53,7 @@ void aggregate_report_unavailable(struct aggregate *g, const char *reason)
                         key, reason, g->built_in ? "" : ", which keeps deleted namespaces Terminating");
     else
         api_problem_clear(g->owner->api, key);
+    api_problem_about(g->owner->api, key, "Unavailable", "apiservices", STR(""), str_of(g->name));
 }
 
 static void destroy(struct aggregate *g)

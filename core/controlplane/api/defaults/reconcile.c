@@ -12,6 +12,8 @@
 #include "controlplane/api/server.h"
 #include "lib/base/str_buffer.h"
 
+#define LABEL_PREFIX "the default object "
+
 enum {
     PERIOD_MS = 10 * 1000,
     RETRY_MS = 200,
@@ -45,7 +47,7 @@ struct bootstrap {
 
 static struct entry *entry_of(struct bootstrap *b, struct arena *a, const struct default_object *o)
 {
-    const char *label = arena_printf(a, "the default object %s/%s%s%s", o->resource, o->name,
+    const char *label = arena_printf(a, LABEL_PREFIX "%s/%s%s%s", o->resource, o->name,
                                      o->ns[0] ? " in " : "", o->ns);
     struct entry *e = label ? map_get(&b->entries, str_of(label)) : NULL;
     if (e || !label)
@@ -69,6 +71,17 @@ static void entry_free(void *entry)
     mem_free(e);
 }
 
+/* Takes the parts of the label again, which saves a copy of them in each entry. */
+static void name_object(const struct entry *e)
+{
+    struct str rest = str_of(e->label + strlen(LABEL_PREFIX)), resource, name;
+    char plural[64];
+    if (str_split(&rest, '/', &resource) && str_split(&rest, ' ', &name) &&
+        str_copy(plural, sizeof plural, resource))
+        api_problem_about(e->owner->api, e->label, "Default object", plural,
+                          str_of(rest.p ? rest.p + strlen("in ") : ""), name);
+}
+
 static void report(struct entry *e, const char *cause)
 {
     struct api *api = e->owner->api;
@@ -78,6 +91,7 @@ static void report(struct entry *e, const char *cause)
                     "%s cannot be written; exempt it from what rejects it, or delete the object "
                     "that is in the way: %s",
                     e->label, cause);
+    name_object(e);
 }
 
 static bool is_temporary(int rc)
@@ -165,6 +179,7 @@ static int reconcile(struct entry *e, struct arena *a, const struct default_obje
         api_problem_set(api, e->label, change && o->object ? API_PROBLEM : API_WARNING,
                         "%s is being deleted; if that does not finish, check its finalizers",
                         e->label);
+        name_object(e);
         return 0;
     }
     if (!change) {

@@ -163,6 +163,8 @@ static void fail(struct notifier *n, const char *why, int64_t retry_after_ms)
     n->retry_ms = now_ms(n) + delay_ms;
     api_problem_set(n->api, n->problem_key, n->failure[0] ? API_PROBLEM : API_WARNING,
                     "the Notifier %s cannot deliver: %s", n->name, why);
+    api_problem_about(n->api, n->problem_key, "Delivery failed", "notifiers", STR(""),
+                      str_of(n->name));
     str_shorten(n->failure, sizeof n->failure, str_of(why));
     const struct api_event event = {.api_version = "machine.keelson.dev/v1alpha1",
                                     .kind = "Notifier",

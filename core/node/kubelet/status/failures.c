@@ -38,11 +38,11 @@ static void failure_free(struct failure *f)
     mem_free(f);
 }
 
-static void report(void *ctx, const char *id, bool namespaced, const char *message)
+static void report(void *ctx, const char *id, const struct failure_report *r)
 {
+    const char *message = r ? r->message : NULL;
     struct node *n = ctx;
     struct failure *f = find(n, id);
-    (void)namespaced;
     if (!f && (!message || !(f = add(n, id))))
         return;
     if (!message)

@@ -43,9 +43,10 @@ static struct sched *sched;
 static char problem[1024], problem_id[64];
 static int denial_status;
 
-static void keep(void *ctx, const char *id, bool namespaced, const char *message)
+static void keep(void *ctx, const char *id, const struct failure_report *r)
 {
-    (void)ctx, (void)namespaced;
+    const char *message = r ? r->message : NULL;
+    (void)ctx;
     if (message)
         STR_MUST_COPY(problem_id, sizeof problem_id, str_of(id));
     if (cstr_eq(id, problem_id))

@@ -20,10 +20,10 @@ static bool broken;
 static int status; /* of each write */
 static unsigned reconciles;
 
-static void keep(void *ctx, const char *id, bool namespaced, const char *message)
+static void keep(void *ctx, const char *id, const struct failure_report *r)
 {
+    const char *message = r ? r->message : NULL;
     (void)ctx;
-    (void)namespaced;
     mem_free(map_remove(&messages, str_of(id)));
     if (message)
         assert_int_equal(map_set(&messages, str_of(id), mem_strdup(message), NULL), 0);

@@ -92,9 +92,9 @@ static void reconciles_of_namespaces_take_no_room_from_others(void **state)
     log_level_set(LOG_ERR);
     for (int i = 0; i < 20; i++) {
         snprintf(text, sizeof text, "%500d", i);
-        r->report(r->ctx, text, true, text);
+        r->report(r->ctx, text, &(struct failure_report){text, "", "a/b", true});
     }
-    r->report(r->ctx, "cluster", false, "of the cluster");
+    r->report(r->ctx, "cluster", &(struct failure_report){"of the cluster", "", "a", false});
     api_problem_set(f->api, "problem", API_PROBLEM, "%600s", "a problem");
     api_problem_set(f->api, "warning", API_WARNING, "%600s", "a warning");
     assert_true(str_ends(json_str(json_first(listed(f, "problems"))), STR("a problem")));
@@ -102,6 +102,26 @@ static void reconciles_of_namespaces_take_no_room_from_others(void **state)
     assert_string_equal(json_cstr(json_first(listed(f, "reconciles"))), "of the cluster");
     assert_string_equal(json_cstr(json_at(listed(f, "reconciles"), 12)),
                         "failing reconciles not shown: 9; see the member's log");
+}
+
+static void a_problem_names_its_own_object(void **state)
+{
+    struct fixture *f = *state;
+    const struct failure_reporter *r = loop_failure_reporter(f->api->loop);
+    log_level_set(LOG_ERR);
+    api_problem_set(f->api, "member", API_PROBLEM, "of the member");
+    api_problem_set(f->api, "k", API_PROBLEM, "of an object");
+    api_problem_about(f->api, "k", "Broken", "notifiers", STR(""), STR("a,b"));
+    r->report(r->ctx, "1", &(struct failure_report){"built in", "services", "shop/web", true});
+    r->report(r->ctx, "2", &(struct failure_report){"custom", "nodes", "shop/web", true});
+    assert_null(listed(f, "problems[0]"));
+    assert_string_equal(json_cstr(listed(f, "problems[1]")),
+                        "Broken,machine.keelson.dev/v1alpha1,Notifier,,a,b");
+    assert_null(listed(f, "reconciles[1]"));
+    const char *report = buf_cstr(&ask(f, "GET", HEALTH_REPORT_PATH, NULL)->body);
+    assert_non_null(strstr(report, "\"kind\":\"Notifier\",\"name\":\"a,b\""));
+    assert_non_null(
+        strstr(report, "\"v1\",\"kind\":\"Service\",\"namespace\":\"shop\",\"name\":\"web\""));
 }
 
 int main(void)
@@ -112,6 +132,7 @@ int main(void)
         TEST(reading_needs_a_role),
         TEST(only_changes_are_stored_even_above_the_quota),
         TEST(reconciles_of_namespaces_take_no_room_from_others),
+        TEST(a_problem_names_its_own_object),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
