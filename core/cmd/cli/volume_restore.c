@@ -169,9 +169,6 @@ static int await(struct session *s, struct waiting *w, struct target *t, struct 
     w->target = t;
     const int rc = session_wait(s, 0, check_restored, w, err);
     struct err why = {0};
-    if (rc == -E_UNAVAILABLE)
-        return err_wrap(err, rc, "the VolumeRestore %s/%s goes on when the API returns", t->ns,
-                        t->name);
     if (rc == -E_GONE &&
         (r->all || !t->has_volume || t->state == TARGET_RESUMED || delete_restore(s, t, &why) < 0))
         terminal_line(stderr,
@@ -182,6 +179,9 @@ static int await(struct session *s, struct waiting *w, struct target *t, struct 
         restore_show_damage(r, t, stderr);
     if (rc < 0)
         t->state = TARGET_FAILED;
+    if (rc == -E_UNAVAILABLE)
+        return err_wrap(err, rc, "the VolumeRestore %s/%s goes on when the API returns", t->ns,
+                        t->name);
     return rc;
 }
 
