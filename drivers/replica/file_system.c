@@ -70,9 +70,12 @@ static int format(const struct replica_job *job, const struct device *d)
         inodes < INT32_MAX ? (unsigned)inodes : INT32_MAX, journal_mib(mib), d->path);
 }
 
+/* Each write is durable when it ends (device.c), so none needs a flush. And DRBD never ends a flush
+ * that is in progress when it suspends its I/O, which blocks the device until a reboot. */
 static int mount_detached(const struct replica_job *job, const struct device *d, int *ret_fd)
 {
-    static const char *const options[] = {"errors=remount-ro", "prjquota", "noinit_itable", NULL};
+    static const char *const options[] = {"errors=remount-ro", "prjquota", "noinit_itable",
+                                          "nobarrier", NULL};
     const int rc = mount_new("ext4", d->path, options,
                              MOUNT_NO_SUID | MOUNT_NO_DEV | MOUNT_NO_ATIME, ret_fd, job->err);
     char path[REPLICA_WORD_BYTES];

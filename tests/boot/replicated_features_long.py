@@ -360,6 +360,17 @@ def nor_does_one_that_is_pulled_during_writes(c: Cluster) -> None:
     volume.check_copies()
 
 
+def a_flush_does_not_outlast_a_suspension(c: Cluster) -> None:
+    """Flushes need no response from the peer, so some are in progress when it is found dead."""
+    volume = create(c, "flushing")
+    pods.inside(c, "flushing", "cd /v; touch f; sync; for i in 1 2 3 4; do while sync -d $(yes f | head -n 999); do :; done >/dev/null 2>&1 & done")
+    c.cut(secondary := volume.roles()[1])
+    volume.wait_phase("Degraded", secondary)
+    c.heal()
+    volume.wait_healthy()
+    assert "1+0 records out" in write(c, "flushing", 1)
+
+
 STEPS = {"limit": a_volume_has_its_size_on_either_node, "expansion": a_volume_is_expanded_under_writes,
          "import": an_export_is_imported_over_a_volume_that_is_more_than_half_full, "backup": a_backup_is_restored_and_undone_on_the_other_node,
          "undelete": a_deleted_volume_returns_with_two_copies, "clone": a_local_volume_is_cloned_into_a_replicated_one_and_back,
@@ -368,7 +379,7 @@ STEPS = {"limit": a_volume_has_its_size_on_either_node, "expansion": a_volume_is
          "reset": a_reset_spares_the_last_current_copy, "wireguard": wireguard_carries_the_traffic,
          "orphan": only_an_orphaned_copy_can_be_removed,
          "pulled-behind": a_disk_that_is_pulled_during_a_resynchronization_misses_no_block, "pulled-busy": nor_does_one_that_is_pulled_during_writes,
-         "rebuild": the_copy_of_a_deleted_node_is_rebuilt_on_the_third}
+         "flush": a_flush_does_not_outlast_a_suspension, "rebuild": the_copy_of_a_deleted_node_is_rebuilt_on_the_third}
 
 
 def boot(c: Cluster) -> None:
