@@ -407,7 +407,7 @@ TEST_PROGS := $(call prog,$(WHOLE)) $(UNIT_PROGS) $(call prog,$(FUZZ))
 SANITIZED_SIMULATORS := $(call prog,tests/sim/store/store_sim.c tests/sim/exhaustive.c)
 # The longest first.
 CHECK_PROGS := $(SANITIZED_SIMULATORS) $(TEST_PROGS)
-SIMULATORS := $(patsubst %,$(BUILD)/sim/%,store_sim cluster_sim controllers_sim scenarios_sim restores_sim repository_sim boot_sim aging_sim churn/churn_sim world_test exhaustive replicas)
+SIMULATORS := $(patsubst %,$(BUILD)/sim/%,store_sim cluster_sim controllers_sim scenarios_sim restores_sim repository_sim boot_sim aging_sim churn/churn_sim world_test exhaustive replicas mirrors)
 LINTS := $(wildcard tests/lint/*_lint)
 # DIR is a path below tests/unit, whose group may be left out.
 DIR_PROGS := $(filter $(patsubst %,$(BUILD)/asan/tests/unit/%$(DIR:/=)/%,$(sort $(dir $(FOLDERS)))) $(BUILD)/asan/tests/unit/$(DIR:/=)/%,$(UNIT_PROGS))
@@ -543,6 +543,8 @@ $(BUILD)/sim/replicas: $(call objects_in,replicas drbd) $(BUILD)/core_volume.a $
 	@$(link_simulator)
 check-replicas: $(BUILD)/sim/replicas
 	@BUILD=$(BUILD) tests/sim/replicas_long.sh
+$(BUILD)/sim/mirrors: $(BUILD)/obj/tests/sim/mirrors.o $(BUILD)/obj/core/machine/install/mirror_plan.o $(SIM_BELOW)
+	@$(link_simulator)
 soak: $(BUILD)/sim/store_sim $(BUILD)/sim/controllers_sim
 	@for s in $^; do $$s seed=$$(date +%s)000 seeds=$(or $(SEEDS),1000) || exit 1; done
 check-mutants: $(SIMULATORS)

@@ -100,6 +100,15 @@ static bool is_blank(int fd)
     return size > 0;
 }
 
+/* With a version 1.2 superblock, as a half of a mirror has. */
+static bool is_raid_member(int fd)
+{
+    static const uint8_t magic[] = {0xfc, 0x4e, 0x2b, 0xa9};
+    uint8_t found[sizeof magic];
+    return pread(fd, found, sizeof found, 4096) == sizeof found &&
+           !memcmp(found, magic, sizeof magic);
+}
+
 /* Returns whether the content could be probed. This blkid knows few formats, and not Ceph's. */
 static bool add_content(struct update *u, const char *device)
 {
@@ -114,7 +123,10 @@ static bool add_content(struct update *u, const char *device)
         return false;
     const struct str type =
         memcmp(start, bluestore, sizeof start) ? probe(u, "TYPE", path) : STR("ceph_bluestore");
-    if (type.n) {
+    if (!type.n && is_raid_member(fd)) {
+        content = DISK_RECOGNIZED;
+        udev_data_put(&u->record, "ID_FS_TYPE", "linux_raid_member");
+    } else if (type.n) {
         content = DISK_RECOGNIZED;
         udev_data_put(&u->record, "ID_FS_TYPE", device_names_escape(&u->arena, type));
         add_content_name(u, "disk/by-uuid", "UUID", path);

@@ -57,7 +57,7 @@ const char *faults_text(const struct faults *f, const char *fmt, ...)
     return copy ? copy : "";
 }
 
-/* Whether the disk, or a partition of it, is mounted as ext4. */
+/* Whether the disk, or a partition of it, is mounted as ext4 or is a half of a mirror. */
 static bool has_mounted_ext4(const struct faults *f, const char *dir)
 {
     bool found =
@@ -66,8 +66,9 @@ static bool has_mounted_ext4(const struct faults *f, const char *dir)
              sysfs_list(f->arena, faults_text(f, "%s/sys/block/%s/%s*", f->root, sysfs_name(dir),
                                               sysfs_name(dir)));
          *part && !found; part++)
-        found =
-            file_exists(FILE_HERE, faults_text(f, "%s/sys/fs/ext4/%s", f->root, sysfs_name(*part)));
+        found = file_exists(FILE_HERE,
+                            faults_text(f, "%s/sys/fs/ext4/%s", f->root, sysfs_name(*part))) ||
+                *sysfs_list(f->arena, faults_text(f, "%s/holders/md_*", *part));
     return found;
 }
 

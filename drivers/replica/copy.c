@@ -58,6 +58,14 @@ static bool remove_file(int dir_fd, const char *name)
     return unlinkat(dir_fd, name, 0) == 0 || errno == ENOENT;
 }
 
+int replica_give_up_copy(const char *directory, struct err *err)
+{
+    CLEANUP_FD const int fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0 || (replica_is_copy(fd) && (!remove_file(fd, STATE) || fsync(fd) < 0)))
+        return err_set_errno(err, "cannot give up the copy %s", directory);
+    return 0;
+}
+
 static int create_empty(const struct replica_job *job, int parent_fd, struct replica_copy *copy)
 {
     const char *name = job->call->name;

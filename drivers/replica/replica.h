@@ -41,5 +41,8 @@ int replica_remove_all(bool only_suspended, struct err *err) MUST_CHECK;
 
 /* Whether an open directory is DIRECTORY/NAME. Needs CAP_SYS_ADMIN. */
 bool replica_is_copy(int dir_fd);
+/* If that directory of a volume is a copy, it then counts as missing. Its data stays until it is
+ * rebuilt. */
+int replica_give_up_copy(const char *directory, struct err *err) MUST_CHECK;
 
 #endif

@@ -108,6 +108,7 @@ RUN_BY = {
     "docs/security/shared-cluster.md": "tests/cluster/access/shared_cluster_test.py",
     "docs/storage/copies.md": "tests/cluster/node/volume_copy_test.py",
     "docs/storage/csi.md": "tests/cluster/node/plugins/csi_test.py",
+    "docs/storage/mirrors.md": "tests/boot/mirrors_long.py",
     "docs/storage/data-disks.md": "tests/boot/data_disks_long.py",
     **{f"docs/storage/data-disks.md#{h}": "tests/cluster/node/data_disks_test.py" for h in ("On a Linux host", "2. Use it", "Check the disks")},
     "docs/storage/database.md": GUIDES,

@@ -140,11 +140,11 @@ static bool is_note(const struct json *item)
 
 static bool has_known_reason(const struct json *item)
 {
-    static const char *const reasons[] = {FINDING_DISK_WARNING,       FINDING_IO_ERRORS,
-                                          FINDING_FILE_SYSTEM_ERRORS, FINDING_REPAIR,
-                                          FINDING_KERNEL_PANIC,       FINDING_UNCLEAN_SHUTDOWN,
-                                          FINDING_MACHINE_CHECK,      FINDING_MEMORY_ERRORS,
-                                          FINDING_NIC_HANG,           FINDING_CONTROLLER_RESET};
+    static const char *const reasons[] = {
+        FINDING_DISK_WARNING,     FINDING_IO_ERRORS,      FINDING_FILE_SYSTEM_ERRORS,
+        FINDING_REPAIR,           FINDING_KERNEL_PANIC,   FINDING_UNCLEAN_SHUTDOWN,
+        FINDING_MACHINE_CHECK,    FINDING_MEMORY_ERRORS,  FINDING_NIC_HANG,
+        FINDING_CONTROLLER_RESET, FINDING_MIRROR_DEGRADED};
     for (size_t i = 0; i < sizeof reasons / sizeof reasons[0]; i++)
         if (str_is(json_path_str(item, "reason"), reasons[i]))
             return true;

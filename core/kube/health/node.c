@@ -279,6 +279,11 @@ static void check_hardware(struct health_report *r, const struct json *node,
             health_report_add(r, about(node, lost, "Data disk not ready", NULL),
                               "%s: the data disk %s is %s: %s", name, json_path_cstr(d, "name"),
                               phase, json_path_cstr(d, "message"));
+        else if (json_path(d, "mirror.message"))
+            health_report_add(r, about(node, false, "Mirror not synchronized", NULL),
+                              "%s: the mirror of the data disk %s is %s: %s", name,
+                              json_path_cstr(d, "name"), json_path_cstr(d, "mirror.state"),
+                              json_path_cstr(d, "mirror.message"));
     }
     for (const struct json *d = json_first(json_get(machine, "existingDisks")); d; d = d->next)
         if (!str_is(json_path_str(d, "phase"), "Ready"))

@@ -16,6 +16,7 @@
 #define FINDING_IO_ERRORS          "IOErrors"
 #define FINDING_FILE_SYSTEM_ERRORS "FileSystemErrors"
 #define FINDING_REPAIR             "FileSystemRepaired"
+#define FINDING_MIRROR_DEGRADED    "MirrorDegraded"
 #define FINDING_KERNEL_PANIC       "KernelPanic"
 #define FINDING_UNCLEAN_SHUTDOWN   "UncleanShutdown"
 #define FINDING_MACHINE_CHECK      "MachineCheck"

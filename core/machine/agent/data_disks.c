@@ -79,6 +79,7 @@ static uint64_t step_hash(const struct json *disk)
     const struct str id = json_path_str(disk, "id");
     return (str_hash(json_path_str(disk, "phase")) * 31 + str_hash(json_path_str(disk, "device"))) *
                31 +
+           str_hash(json_path_str(disk, "step")) * 7 +
            str_hash(id.n ? id : json_path_str(disk, "wipeCode"));
 }
 
@@ -115,9 +116,10 @@ static void prepared(void *ctx, const struct operation_result *r)
     else
         mem_free(map_remove(&d->failures, str_of(d->preparing)));
     if (reason[0])
-        machine_agent_event(d->agent, !cstr_eq(reason, "DataDiskFormatted"), reason,
-                            "data disk \"%s\": %s", d->preparing,
-                            json_path_cstr(r->body, "message"));
+        machine_agent_event(
+            d->agent,
+            !cstr_eq(reason, "DataDiskFormatted") && !str_starts(str_of(reason), STR("Mirror")),
+            reason, "data disk \"%s\": %s", d->preparing, json_path_cstr(r->body, "message"));
     d->preparing[0] = 0;
     poll_in(d, r->rc < 0 ? POLL_MIN_MS : NEXT_STEP_MS);
 }
@@ -168,7 +170,8 @@ static const struct json *next_due(struct data_disks *d, const struct json *disk
         if (!json_path_bool(disk, "due", false) ||
             (f && f->retry_at_ms > loop_now_ms(d->options->loop)))
             continue;
-        if (!has_phase(disk, "Checking") && !has_phase(disk, "Formatting"))
+        if (!has_phase(disk, "Checking") && !has_phase(disk, "Formatting") &&
+            !(has_phase(disk, "Ready") && json_get(disk, "step")))
             return disk;
         slow = slow ? slow : disk;
     }
@@ -213,7 +216,10 @@ static struct json *describe(struct data_disks *d, struct arena *a, const struct
                       : f->rc == -E_EXISTS || f->rc == -E_CONFLICT ? "Refused"
                                                                    : "Failed");
     }
+    if (f && has_phase(disk, "Ready") && json_get(disk, "mirror"))
+        json_set_cstr(a, json_get(disk, "mirror"), "message", f->message);
     json_remove(disk, "due");
+    json_remove(disk, "step");
     if (!has_phase(disk, "Refused") && !has_phase(disk, "Failed"))
         json_remove(disk, "wipeCode");
     steady_capacity(a, disk, before);

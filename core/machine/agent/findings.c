@@ -156,6 +156,19 @@ static void scan_next(struct findings *f)
     }
 }
 
+/* The node's record of a mirror counts its failures, so none is missed. */
+static bool observe_mirror(struct findings *f, struct arena *a, const struct json *disk)
+{
+    struct json *list = json_new(a, JSON_ARRAY);
+    struct json *o = json_append(a, list, json_new(a, JSON_OBJECT));
+    json_set_cstr(a, o, "reason", FINDING_MIRROR_DEGRADED);
+    json_set_str(a, o, "source", json_path_str(disk, "name"));
+    json_set_str(a, o, "epoch", json_path_str(disk, "id"));
+    json_set_i64(a, o, "count", json_path_i64(disk, "mirror.failures", 0));
+    json_set_str(a, o, "message", json_path_str(disk, "mirror.lastFailure"));
+    return !a->failed && observe(f, list);
+}
+
 /* e2fsck runs only before a disk is mounted. */
 static void follow_data_disks(struct findings *f)
 {
@@ -163,8 +176,11 @@ static void follow_data_disks(struct findings *f)
     uint64_t hash = 0;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     for (const struct json *d = json_first(machine_agent_get_status(f->agent, &a, "dataDisks")); d;
-         d = d->next)
+         d = d->next) {
         hash += json_get(d, "path") ? str_hash(json_path_str(d, "path")) : 0;
+        if (json_get(d, "path") && json_path(d, "mirror.members") && !observe_mirror(f, &a, d))
+            return; /* until the next sample */
+    }
     if (hash && hash != f->data_disks_hash)
         f->due |= 1 << FINDINGS_SCAN_DATA_DISK_REPAIRS | 1 << FINDINGS_SCAN_ERRORS;
     f->data_disks_hash = hash;

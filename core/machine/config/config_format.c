@@ -9,6 +9,9 @@ const struct config_addition config_additions[] = {
     {"api.default_toleration_seconds", GATE_NODE_FAILURE_KEYS, NULL},
     {"kernel.watchdog", GATE_SHUTDOWN_KEYS, NULL},
     {"node.power_loss", GATE_SHUTDOWN_KEYS, NULL},
+    {"storage.data_disks.*.mirror", GATE_MIRRORS, NULL},
+    {"storage.data_disks.*.mirror_wipe", GATE_MIRRORS, NULL},
+    {"storage.data_disks.*.use_half", GATE_MIRRORS, NULL},
     {0},
 };
 
@@ -18,9 +21,11 @@ static const struct json *find(const struct config_addition *added, const struct
     struct str name;
     if (!at || !path.n || !str_split(&path, '.', &name))
         return at && (!added->value || str_is(json_str(at), added->value)) ? at : NULL;
-    if (!str_ends(name, STR("[]")))
+    const bool any = str_is(name, "*");
+    if (!any && !str_ends(name, STR("[]")))
         return find(added, json_get_str(at, name), path);
-    const struct json *found = NULL, *list = json_get_str(at, str_make(name.p, name.n - 2));
+    const struct json *found = NULL,
+                      *list = any ? at : json_get_str(at, str_make(name.p, name.n - 2));
     for (const struct json *element = json_first(list); element && !found; element = element->next)
         found = find(added, element, path);
     return found;

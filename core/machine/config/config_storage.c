@@ -43,5 +43,11 @@ const char *config_check_data_disk(struct config_value *v)
     if (has(v, "mount_point") && (has(v, "wipe") || has(v, "import")))
         return config_blame(v, has(v, "wipe") ? "wipe" : "import",
                             "wipe and import only together with disk");
+    static const char *const of_mirrors[] = {"mirror", "mirror_wipe", "use_half"};
+    for (size_t i = 0; i < sizeof of_mirrors / sizeof of_mirrors[0]; i++)
+        if (has(v, "mount_point") && has(v, of_mirrors[i]))
+            return config_blame(v, of_mirrors[i], "this key only together with disk");
+    if (has(v, "mirror") && json_equal(json_get(v->json, "mirror"), json_get(v->json, "disk")))
+        return config_blame(v, "mirror", "another selector than that of disk");
     return NULL;
 }

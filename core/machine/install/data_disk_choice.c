@@ -81,9 +81,9 @@ const struct data_disk_candidate *data_disk_choose(const struct data_disk_candid
     return NULL;
 }
 
-static void make_wipe_code(const struct data_disk_candidate *d,
-                           const struct data_disk_inspection *found,
-                           const struct data_disk_request *r, char code[DATA_DISK_WIPE_CODE_BYTES])
+void data_disk_wipe_code(const struct data_disk_candidate *d,
+                         const struct data_disk_inspection *found,
+                         const struct data_disk_request *r, char code[DATA_DISK_WIPE_CODE_BYTES])
 {
     const char *const texts[] = {r->machine_id, r->name, d->model, d->serial, d->wwid};
     const uint64_t numbers[] = {d->size_bytes, (uint64_t)r->formats};
@@ -115,7 +115,11 @@ static void explain(const struct data_disk_candidate *d, const struct data_disk_
                     const struct data_disk_request *r, struct data_disk_decision *decision)
 {
     const char *stale = r->wipe[0] ? " (the present code was for other content)" : "";
-    if (found->content == DATA_DISK_FORMATTED)
+    if (found->content == DATA_DISK_FORMATTED && r->mirrored && is_bound(found->id, r))
+        err_set(&decision->refusal, E_EXISTS,
+                "%s is a copy from before it was mirrored. To use it anyway, set import: %s",
+                d->path, found->id);
+    else if (found->content == DATA_DISK_FORMATTED || found->content == DATA_DISK_HALF)
         err_set(&decision->refusal, E_EXISTS,
                 "%s is a data disk of another node or name, or from before a reset. To use it with "
                 "its data, set import: %s. To erase it, set wipe: %s%s",
@@ -141,10 +145,10 @@ struct data_disk_decision data_disk_decide(const struct data_disk_candidate *dis
     if (!is_usable(disk, found, formatted && own, &d.refusal))
         return d;
     if (!in_use && !disk->read_only)
-        make_wipe_code(disk, found, r, d.wipe_code);
+        data_disk_wipe_code(disk, found, r, d.wipe_code);
     if (d.wipe_code[0] && cstr_eq(r->wipe, d.wipe_code))
         d.action = DATA_DISK_FORMAT;
-    else if (formatted && (own || cstr_eq(r->import, found->id)))
+    else if (formatted && ((own && !r->mirrored) || cstr_eq(r->import, found->id)))
         d.action = DATA_DISK_MOUNT; /* containers may still have it mounted */
     else if (in_use)
         err_set(&d.refusal, E_BUSY, "%s is in use. Stop what uses it, or select another disk",

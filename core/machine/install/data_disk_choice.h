@@ -26,8 +26,9 @@ struct data_disk_candidate {
     const char *path, *model, *serial, *wwid;
     uint64_t size_bytes;
     bool is_system, read_only;
-    char id[GPT_GUID_TEXT]; /* if it is formatted; else "" */
-    const char *owner;      /* another configured name that is bound to it; or NULL */
+    char id[GPT_GUID_TEXT];         /* if it is formatted, or a half; else "" */
+    const struct mirror_half *half; /* or NULL */
+    const char *owner;              /* another configured name that is bound to it; or NULL */
 };
 
 struct data_disk_request {
@@ -38,6 +39,7 @@ struct data_disk_request {
     const char *bound_serial;  /* of the disk, when it was bound */
     const char *former_id;     /* "": it has none, or has been bound */
     bool selector_changed;     /* since it was bound */
+    bool mirrored;             /* the bound disk has become a mirror */
     int64_t formats;           /* under this name, ever */
 };
 
@@ -59,7 +61,13 @@ struct data_disk_decision {
     struct err refusal;
 };
 
-/* For the chosen disk. in_use: it is mounted or otherwise claimed. */
+void data_disk_wipe_code(const struct data_disk_candidate *disk,
+                         const struct data_disk_inspection *found,
+                         const struct data_disk_request *r,
+                         char ret_code[DATA_DISK_WIPE_CODE_BYTES]);
+
+/* For the chosen disk. It never mounts a half: see mirror_plan.h. in_use: it is mounted or
+ * otherwise claimed. */
 struct data_disk_decision data_disk_decide(const struct data_disk_candidate *disk,
                                            const struct data_disk_inspection *found, bool in_use,
                                            const struct data_disk_request *r);

@@ -48,6 +48,22 @@ static void plan(const struct gpt_disk *disk, const uint8_t guid[GPT_GUID],
     gpt_set(&l->table, l->number, &l->partition);
 }
 
+static void move_to_half(const struct gpt_disk *disk, struct data_disk_layout *l)
+{
+    static const uint8_t linux_raid[GPT_GUID] = {0x0f, 0x88, 0x9d, 0xa1, 0xfc, 0x05, 0x3b, 0x4d,
+                                                 0xa0, 0x06, 0x74, 0x3f, 0x0f, 0x84, 0x91, 0x1e};
+    l->table.first_usable = l->partition.first = MIRROR_PARTITION_AT / disk->sector_bytes;
+    memcpy(l->partition.type, linux_raid, GPT_GUID);
+    memcpy(l->partition.name, PARTITION_MIRROR, sizeof PARTITION_MIRROR);
+    memset(l->table.entries[l->number - 1], 0, GPT_ENTRY_BYTES);
+    gpt_set(&l->table, l->number, &l->partition);
+}
+
+static uint64_t data_bytes(const struct gpt_disk *disk, const struct data_disk_layout *l)
+{
+    return (l->partition.last + 1) * disk->sector_bytes - MIRROR_DATA_AT;
+}
+
 /* A copy of what lies before and behind the partition. As a disk, it reads as zeros, and a write
  * clears each sector that has those bytes already. */
 struct margins {
@@ -88,10 +104,17 @@ static bool has_only_its_table(const struct gpt_disk *disk, const struct data_di
     struct margins m = {bytes, tail_at, disk->sector_bytes};
     const struct gpt_disk copy = {read_zeros, clear_equal,   sync_nothing,
                                   &m,         disk->sectors, disk->sector_bytes};
+    struct data_disk_layout as_half = *l;
+    struct mirror_half half;
+    char id[GPT_GUID_TEXT];
+    move_to_half(disk, &as_half);
     if (!bytes || disk->read(disk->ctx, 0, bytes, MIB) < 0 ||
         disk->read(disk->ctx, tail_at, bytes + MIB, tail_bytes) < 0 ||
-        gpt_write(&copy, &l->table, NULL) < 0)
+        gpt_write(&copy, &l->table, NULL) < 0 || gpt_write(&copy, &as_half.table, NULL) < 0)
         return false;
+    if (mirror_half_read(disk, &half) && !half.whole &&
+        cstr_eq(half.id, gpt_guid_format(l->partition.guid, id)))
+        memset(bytes + MIRROR_SUPERBLOCK_AT, 0, disk->sector_bytes);
     for (size_t at = disk->sector_bytes; at < MIB + tail_bytes; at += disk->sector_bytes)
         if (!blank_bytes(bytes + at, disk->sector_bytes))
             return false;
@@ -108,16 +131,43 @@ static bool read_unfinished(const struct gpt_disk *disk, struct data_disk_layout
     return memcmp(first, expected, disk->sector_bytes) == 0 && has_only_its_table(disk, l);
 }
 
-bool data_disk_layout_read(const struct gpt_disk *disk, struct data_disk_layout *ret_layout)
+static bool read_table(const struct gpt_disk *disk, const char *name,
+                       struct data_disk_layout *ret_layout)
 {
     uint8_t first[SECTOR_MAX];
     struct data_disk_layout l;
     if (!read_first_sector(disk, first) || !gpt_is_protective_mbr(first) ||
-        gpt_read(disk, &l.table, NULL) < 0 ||
-        !(l.number = gpt_find(&l.table, PARTITION_DATA, &l.partition)))
+        gpt_read(disk, &l.table, NULL) < 0 || !(l.number = gpt_find(&l.table, name, &l.partition)))
         return false;
     *ret_layout = l;
     return true;
+}
+
+bool data_disk_layout_read(const struct gpt_disk *disk, struct data_disk_layout *ret_layout)
+{
+    return read_table(disk, PARTITION_DATA, ret_layout);
+}
+
+bool data_disk_layout_read_half(const struct gpt_disk *disk, struct data_disk_layout *ret_layout,
+                                struct mirror_half *ret_half, char ret_id[GPT_GUID_TEXT])
+{
+    uint8_t guid[GPT_GUID];
+    struct data_disk_layout l;
+    if (!read_table(disk, PARTITION_MIRROR, &l) ||
+        l.partition.first * disk->sector_bytes != MIRROR_PARTITION_AT ||
+        !mirror_half_read(disk, ret_half))
+        return false;
+    gpt_guid_format(gpt_guid_to_uuid(ret_half->array, guid), ret_id);
+    *ret_layout = l;
+    return true;
+}
+
+struct gpt_partition data_disk_layout_half_data(const struct gpt_disk *disk,
+                                                const struct data_disk_layout *layout)
+{
+    struct gpt_partition data = layout->partition;
+    data.first = MIRROR_DATA_AT / disk->sector_bytes;
+    return data;
 }
 
 static enum data_disk_content inspect_formatted(const struct gpt_disk *disk,
@@ -137,11 +187,17 @@ struct data_disk_inspection data_disk_layout_inspect(const struct gpt_disk *disk
 {
     struct data_disk_inspection found = {0};
     struct data_disk_layout l;
+    struct mirror_half half;
     struct sha256 h;
     sha256_init(&h);
     if (data_disk_layout_read(disk, &l)) {
         found.content = inspect_formatted(disk, &l, &h);
         gpt_guid_format(l.partition.guid, found.id);
+    } else if (data_disk_layout_read_half(disk, &l, &half, found.id)) {
+        const int64_t update[] = {half.number, half.events, half.time_s};
+        found.content = DATA_DISK_HALF;
+        sha256_update(&h, half.id, sizeof half.id);
+        sha256_update(&h, update, sizeof update);
     } else if (read_unfinished(disk, &l)) {
         found.content = DATA_DISK_UNFINISHED;
         sha256_update(&h, l.partition.guid, GPT_GUID);
@@ -196,4 +252,41 @@ int data_disk_layout_grow(const struct gpt_disk *disk, struct data_disk_layout *
     layout->partition.last = volume_usable_end(disk) - 1;
     gpt_set(&layout->table, layout->number, &layout->partition);
     return gpt_write(disk, &layout->table, err);
+}
+
+int data_disk_layout_convert(const struct gpt_disk *disk, struct data_disk_layout *layout,
+                             int64_t now_s, struct err *err)
+{
+    struct mirror_half half = {
+        .whole = true, .size_bytes = data_bytes(disk, layout), .created = (uint64_t)now_s};
+    if (layout->partition.first * disk->sector_bytes != MIRROR_DATA_AT ||
+        layout->table.first_usable != layout->partition.first)
+        return err_set(err, E_UNSUPPORTED,
+                       "another program has changed its partition table. Copy its volumes to a new "
+                       "data disk");
+    gpt_guid_to_uuid(layout->partition.guid, half.array);
+    const int rc = mirror_half_write(disk, &half, layout->partition.guid, half.size_bytes, err);
+    if (rc < 0)
+        return rc;
+    move_to_half(disk, layout);
+    return gpt_write(disk, &layout->table, err);
+}
+
+uint64_t data_disk_layout_room_bytes(const struct gpt_disk *disk)
+{
+    return is_large_enough(disk) ? volume_usable_end(disk) * disk->sector_bytes - MIRROR_DATA_AT
+                                 : 0;
+}
+
+int data_disk_layout_make_half(const struct gpt_disk *disk, struct data_disk_layout *layout,
+                               const struct mirror_half *source, int number, struct err *err)
+{
+    struct mirror_half half = *source;
+    half.number = number;
+    half.whole = false;
+    move_to_half(disk, layout);
+    int rc = mirror_half_write(disk, &half, layout->partition.guid, data_bytes(disk, layout), err);
+    if (rc < 0 || (rc = gpt_write(disk, &layout->table, err)) < 0)
+        return rc;
+    return data_disk_layout_finish(disk, err);
 }

@@ -145,6 +145,52 @@ def a_data_disk_joins_those_of_the_file_and_is_erased_on_request(h: Node, page: 
     same(h.configured("data_disks"), {**OF_FILE, "bulk": {"disk": {"serial": "WD-b"}, "import": DISK_ID}})
 
 
+def report_mirror(h: Node, state: str, second: dict[str, str], **more: Any) -> None:
+    first = {"key": "disk", "device": "/dev/nvme0n1", "serial": "S-1", "state": "Current"}
+    h.report(dataDisks=[{**FAST, "mirror": {"state": state, "members": [first, {"key": "mirror", **second}], **more}}])
+
+
+def a_mirror_is_added_and_its_member_replaced(h: Node, page: Page) -> None:
+    h.report(dataDisks=[FAST])
+    page.loses("bulk")
+    page.click("Add a mirror")
+    choose(page, "New disk", "sdd")
+    page.confirm("Add")
+    same(h.configured("data_disks")["fast"], {**OF_FILE["fast"], "mirror": {"serial": "WD-d"}})
+    report_mirror(h, "Rebuilding", {"device": "/dev/sdd", "serial": "WD-d", "state": "Rebuilding"}, progressPercent=37)
+    page.shows("Rebuilding", "37%", at="[aria-label='Mirror of fast'] [role=status]")
+    page.row("sdd", "Data disk fast")
+    page.loses("Add a mirror")
+    same(page.texts("[aria-label='Mirror of fast'] tbody button"), ["Replace"])  # not the only current half
+    page.run("document.querySelector('progress').scrollIntoView({block: 'center'})")
+    page.picture("storage-mirror")
+    report_mirror(h, "Degraded", {"state": "Missing"}, message="a member is missing")
+    page.shows("Degraded", "a member is missing", at="[role=status]")
+    page.click("Replace")
+    choose(page, "New disk", "sdb")
+    page.confirm("Replace")
+    report_mirror(h, "Degraded", {"device": "/dev/sdb", "state": "Refused", "wipeCode": CODE})
+    page.click("Erase and rebuild")
+    page.shows("destroys all data on sdb", at="dialog")
+    page.fill("Type fast to confirm", "fast")
+    page.confirm("Erase")
+    report_mirror(h, "Degraded", {"device": "/dev/sdb", "state": "Stale", "useCode": CODE})
+    page.click("Use this half")
+    page.fill("Type fast to confirm", "fast")
+    page.confirm("Use this half")
+    same(h.configured("data_disks")["fast"], {**OF_FILE["fast"], "mirror": {"serial": "WD-b"}, "mirror_wipe": CODE, "use_half": CODE})
+
+
+def a_new_data_disk_has_a_mirror(h: Node, page: Page) -> None:
+    page.click("Add a data disk")
+    page.fill("Name", "pair")
+    choose(page, "Disk", "sdd")
+    same(offered(page, "Mirror"), ["sde"])
+    choose(page, "Mirror", "sde")
+    page.confirm("Add")
+    same(h.configured("data_disks")["pair"], {"disk": {"serial": "WD-d"}, "mirror": {"serial": "WD-e"}})
+
+
 def in_browser(step: Callable[[Node, Page], None]) -> tuple[str, Callable[[Node], None]]:
     def run(h: Node) -> None:
         step(h, h.page)
@@ -156,4 +202,5 @@ if __name__ == "__main__":
     hosts.enter_namespace()
     sys.exit(hosts.run(Node(1), [("the console starts", start), *map(in_browser, (
         each_disk_shows_its_content, an_existing_disk_is_mounted_and_gets_a_claim,
-        a_data_disk_joins_those_of_the_file_and_is_erased_on_request))]))
+        a_data_disk_joins_those_of_the_file_and_is_erased_on_request, a_mirror_is_added_and_its_member_replaced,
+        a_new_data_disk_has_a_mirror))]))

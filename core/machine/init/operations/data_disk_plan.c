@@ -50,13 +50,20 @@ const char *data_disk_failure(struct data_disk *d)
     return NULL;
 }
 
-static void read_id(struct data_disk_candidate *c)
+static void read_id(struct arena *a, struct data_disk_candidate *c)
 {
     CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
     struct data_disk_layout layout;
-    if (!c->is_system && raw_disk_open(&disk, c->path, RAW_DISK_READ, NULL) == 0 &&
-        data_disk_layout_read(&disk.io, &layout))
+    struct mirror_half *half = arena_alloc(a, sizeof *half);
+    /* A member of a running array may be failing, and then takes minutes to answer. */
+    const char *arrays = arena_printf(a, "/sys/block/%s/*/holders/md_*", sysfs_name(c->path));
+    if (c->is_system || !half || !arrays || *sysfs_list(a, arrays) ||
+        raw_disk_open(&disk, c->path, RAW_DISK_READ, NULL) < 0)
+        return;
+    if (data_disk_layout_read(&disk.io, &layout))
         gpt_guid_format(layout.partition.guid, c->id);
+    else if (data_disk_layout_read_half(&disk.io, &layout, half, c->id))
+        c->half = half;
 }
 
 static void find_owners(struct data_disk *d)
@@ -96,9 +103,26 @@ static void list_disks(struct data_disk *d)
             .size_bytes = (uint64_t)json_path_i64(j, "sizeBytes", 0),
             .is_system = json_path_bool(j, "system", false) || cstr_eq(path, boot),
             .read_only = json_path_bool(j, "readOnly", false)};
-        read_id(&disks[count++]);
+        read_id(a, &disks[count++]);
     }
     d->machine = (struct data_disk_candidates){disks, count};
+}
+
+void data_disk_list(struct data_disk *d)
+{
+    if (!d->machine.disks)
+        list_disks(d);
+    find_owners(d);
+}
+
+bool data_disk_selects(struct data_disk *d, const struct json *selector,
+                       const struct data_disk_candidate *disk)
+{
+    struct disk_selector s;
+    if (!selector || disk->is_system || disk_selector_parse(&selector, &s))
+        return false;
+    disk_search_resolve(d->call->arena, s.path, sizeof s.path);
+    return disk_selector_matches(&s, disk->path, disk->size_bytes, disk->model, disk->serial);
 }
 
 static bool selector_has_changed(const struct data_disk *d)
@@ -106,33 +130,38 @@ static bool selector_has_changed(const struct data_disk *d)
     return !json_equal(json_get(d->config, "disk"), d->record.selector);
 }
 
+struct data_disk_request data_disk_request_of(struct data_disk *d)
+{
+    struct arena *a = d->call->arena;
+    return (struct data_disk_request){.name = d->name,
+                                      .machine_id = sysfs_text(a, "/etc", "machine-id"),
+                                      .wipe = json_path_cstr(d->config, "wipe"),
+                                      .import = json_path_cstr(d->config, "import"),
+                                      .bound_id = d->record.id,
+                                      .bound_serial = d->record.serial,
+                                      .former_id = d->record.former_id,
+                                      .selector_changed = selector_has_changed(d),
+                                      .mirrored = mirror_record_exists(&d->record.mirror),
+                                      .formats = d->record.formats};
+}
+
 static const struct data_disk_candidate *choose(struct data_disk *d, struct data_disk_request *r,
                                                 struct err *err)
 {
     struct arena *a = d->call->arena;
     const struct json *selector = json_get(d->config, "disk");
-    *r = (struct data_disk_request){.name = d->name,
-                                    .machine_id = sysfs_text(a, "/etc", "machine-id"),
-                                    .wipe = json_path_cstr(d->config, "wipe"),
-                                    .import = json_path_cstr(d->config, "import"),
-                                    .bound_id = d->record.id,
-                                    .bound_serial = d->record.serial,
-                                    .former_id = d->record.former_id,
-                                    .selector_changed = selector_has_changed(d),
-                                    .formats = d->record.formats};
+    *r = data_disk_request_of(d);
     const char *expected = disk_selector_parse(&selector, &r->selector);
     if (expected) {
         err_set(err, E_INVALID, "disk: expected %s", expected);
         return NULL;
     }
     disk_search_resolve(a, r->selector.path, sizeof r->selector.path);
-    if (!d->machine.disks)
-        list_disks(d);
-    find_owners(d);
+    data_disk_list(d);
     return data_disk_choose(d->machine.disks, d->machine.count, r, err);
 }
 
-static void plan_mounted(struct data_disk *d)
+static void plan_mounted(struct data_disk *d, bool locked)
 {
     struct arena *a = d->call->arena;
     struct data_disk_request request;
@@ -140,21 +169,28 @@ static void plan_mounted(struct data_disk *d)
     const char *why = !d->config  ? "it is no longer in the configuration"
                       : read_only ? NULL
                                   : data_disk_failure(d);
-    const bool changed = !why && selector_has_changed(d);
+    const char *partition = mounted_partition(d);
+    const bool is_array = partition && strstr(partition, "/virtual/block/md_");
+    const bool changed =
+        !why && !is_array && !mirror_record_exists(&d->record.mirror) && selector_has_changed(d);
     const struct data_disk_candidate *chosen = changed ? choose(d, &request, NULL) : NULL;
     if (!why && (!d->record.id[0] || (changed && (!chosen || !cstr_eq(chosen->id, d->record.id)))))
         why = "the selector no longer selects this disk";
+    if (!why && is_array && !read_only)
+        why = mirror_plan_mounted(d, locked);
     if (why) {
         d->step = DATA_DISK_STEP_UNMOUNT;
         data_disk_report(d, "Unmounting", "%s", why);
         return;
     }
-    const char *partition = mounted_partition(d);
-    const char *up = partition ? arena_printf(a, "%s/..", partition) : NULL;
+    const char *up = partition && !is_array ? arena_printf(a, "%s/..", partition) : NULL;
     const char *disk = up ? *sysfs_list(a, up) : NULL;
     if (disk)
         json_set_cstr(a, d->status, "device", arena_printf(a, "/dev/%s", sysfs_name(disk)));
-    d->step = changed ? DATA_DISK_STEP_RECORD : DATA_DISK_STEP_NONE;
+    if (changed)
+        d->step = DATA_DISK_STEP_RECORD;
+    if (!is_array && !read_only && json_get(d->config, "mirror"))
+        mirror_report_plain(d);
     if (read_only)
         data_disk_report(d, "Failed", DATA_DISK_READ_ONLY);
     else
@@ -162,27 +198,30 @@ static void plan_mounted(struct data_disk *d)
 }
 
 /* e2fsck would destroy whatever else has been put into the partition. */
-static void plan_mount(struct data_disk *d, const struct gpt_disk *disk, bool in_use)
+void data_disk_plan_mount(struct data_disk *d, const char *path,
+                          const struct gpt_partition *partition, const char *id, bool in_use,
+                          enum data_disk_step step)
 {
-    struct data_disk_layout layout;
+    CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
     struct volume_ext4 fs;
-    uint8_t uuid[sizeof fs.uuid];
-    if (!data_disk_layout_read(disk, &layout) ||
-        volume_read_ext4(disk, &layout.partition, &fs, NULL) < 0 ||
-        memcmp(fs.uuid, gpt_guid_to_uuid(layout.partition.guid, uuid), sizeof uuid) != 0) {
+    uint8_t guid[GPT_GUID];
+    char found[GPT_GUID_TEXT];
+    if (!partition || raw_disk_open(&disk, path, RAW_DISK_READ, NULL) < 0 ||
+        volume_read_ext4(&disk.io, partition, &fs, NULL) < 0 ||
+        !cstr_eq(gpt_guid_format(gpt_guid_to_uuid(fs.uuid, guid), found), id)) {
         data_disk_report(d, "Failed",
                          "the partition on %s does not start with the data disk's file system. "
                          "Repair it on another machine, or erase it with its wipeCode",
-                         d->disk->path);
+                         path);
     } else if (fs.has_errors && in_use) {
         data_disk_report(d, "Failed", DATA_DISK_STILL_IN_USE);
     } else {
-        d->step = DATA_DISK_STEP_MOUNT;
+        d->step = step;
         json_set_cstr(d->call->arena, d->status, "phase", fs.has_errors ? "Checking" : "Mounting");
     }
 }
 
-static void plan_unmounted(struct data_disk *d)
+static void plan_plain(struct data_disk *d)
 {
     struct arena *a = d->call->arena;
     CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
@@ -209,11 +248,22 @@ static void plan_unmounted(struct data_disk *d)
         data_disk_report(d, d->decision.refusal.code == E_IO ? "Failed" : "Refused", "%s",
                          d->decision.refusal.text);
     } else if (d->decision.action == DATA_DISK_MOUNT) {
-        plan_mount(d, &disk.io, in_use);
+        struct data_disk_layout l;
+        data_disk_plan_mount(d, d->disk->path,
+                             data_disk_layout_read(&disk.io, &l) ? &l.partition : NULL, d->found.id,
+                             in_use, DATA_DISK_STEP_MOUNT);
     } else {
         d->step = DATA_DISK_STEP_FORMAT;
         json_set_cstr(a, d->status, "phase", "Formatting");
     }
+}
+
+static void plan_unmounted(struct data_disk *d)
+{
+    plan_plain(d);
+    if (d->step != DATA_DISK_STEP_FORMAT ||
+        !cstr_eq(json_path_cstr(d->config, "wipe"), d->decision.wipe_code))
+        mirror_plan_unmounted(d);
 }
 
 void data_disk_plan(struct data_disk *d, bool locked)
@@ -223,7 +273,7 @@ void data_disk_plan(struct data_disk *d, bool locked)
     if (data_disk_record_read(d->call, d->name, &d->record, &why) < 0)
         data_disk_report(d, "Failed", "%s", why.text);
     else if (data_disk_is_mounted(d->mount_point))
-        plan_mounted(d);
+        plan_mounted(d, locked);
     else if (!locked)
         data_disk_report(d, "Pending", "waiting until work on a data disk has finished");
     else if (d->config)

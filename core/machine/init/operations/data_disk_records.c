@@ -1,5 +1,13 @@
-/* The files NAME.json, {id, serial, selector, formats}, and NAME.former. See data_disks_int.h. */
+/*
+ * The files NAME.json, {id, serial, selector, formats, mirror}, and NAME.former. See
+ * data_disks_int.h. `mirror` has `failure`, the members of `numbers` below, and two `members`:
+ * {id, serial, selector, number, state}, or {}. The state is an enum mirror_state.
+ */
+#include <stddef.h>
+#include <sys/file.h>
+
 #include "drivers/boot/sysfs.h"
+#include "kernel-glue/abi/path.h"
 #include "lib/port/file.h"
 #include "machine/config/config.h"
 #include "machine/init/operations/data_disks_int.h"
@@ -7,6 +15,55 @@
 #define SUFFIX ".json"
 
 enum { RECORD_MAX_BYTES = 8192 };
+
+static const struct {
+    const char *key;
+    size_t at;
+} numbers[] = {
+    {"events", offsetof(struct data_disk_record, mirror.events)},
+    {"failures", offsetof(struct data_disk_record, history.failures)},
+    {"checkDue", offsetof(struct data_disk_record, history.check_due_s)},
+    {"checked", offsetof(struct data_disk_record, history.checked_s)},
+    {"mismatchedSectors", offsetof(struct data_disk_record, history.mismatched_sectors)},
+    {"wentBack", offsetof(struct data_disk_record, history.went_back)},
+    {"checkAt", offsetof(struct data_disk_record, history.check_at)},
+};
+
+static void read_mirror(const struct json *mirror, struct data_disk_record *r)
+{
+    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
+        *(int64_t *)((char *)r + numbers[i].at) = json_i64(json_get(mirror, numbers[i].key), 0);
+    r->history.failure = json_path_cstr(mirror, "failure");
+    for (uint32_t i = 0; i < MIRROR_MEMBERS; i++) {
+        const struct json *m = json_at(json_get(mirror, "members"), i);
+        if (json_get(m, "id"))
+            r->mirror.members[i] =
+                (struct mirror_member){json_path_cstr(m, "id"), json_path_cstr(m, "serial"),
+                                       json_get(m, "selector"), (int)json_path_i64(m, "number", 0),
+                                       (enum mirror_state)json_path_i64(m, "state", 0)};
+    }
+}
+
+static void write_mirror(struct arena *a, struct json *mirror, const struct data_disk_record *r)
+{
+    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
+        json_set_i64(a, mirror, numbers[i].key,
+                     *(const int64_t *)((const char *)r + numbers[i].at));
+    json_set_cstr(a, mirror, "failure", r->history.failure ? r->history.failure : "");
+    for (size_t i = 0; i < MIRROR_MEMBERS; i++) {
+        const struct mirror_member *m = &r->mirror.members[i];
+        struct json *member =
+            json_append(a, json_array_at(a, mirror, "members"), json_new(a, JSON_OBJECT));
+        if (!m->id)
+            continue;
+        json_set_cstr(a, member, "id", m->id);
+        json_set_cstr(a, member, "serial", m->serial);
+        if (m->selector)
+            json_set(a, member, "selector", json_clone(a, m->selector));
+        json_set_i64(a, member, "number", m->number);
+        json_set_i64(a, member, "state", m->state);
+    }
+}
 
 static const char *path_of(struct operation_call *call, const char *name)
 {
@@ -52,6 +109,7 @@ int data_disk_record_read(struct operation_call *call, const char *name,
                                             .former_id = former_id,
                                             .selector = json_get(record, "selector"),
                                             .formats = json_path_i64(record, "formats", 0)};
+    read_mirror(json_get(record, "mirror"), ret_record);
     return 0;
 }
 
@@ -81,9 +139,17 @@ static int write_record(struct operation_call *call, const char *name,
     if (r->selector)
         json_set(a, record, "selector", json_clone(a, r->selector));
     json_set_i64(a, record, "formats", r->formats);
+    if (mirror_record_exists(&r->mirror))
+        write_mirror(a, json_object_at(a, record, "mirror"), r);
     json_write(&text, record);
+    const char *lock = arena_printf(a, "%s/" DATA_DISKS_DIR "/.lock", call->data_dir);
+    CLEANUP_FD int lock_fd = -1;
     if (a->failed || text.failed)
         return err_set(err, E_NOMEM, "out of memory");
+    /* A member's failure is recorded also while another operation works. */
+    if (mirror_record_exists(&r->mirror) &&
+        file_open_append(FILE_HERE, lock, 0600, &lock_fd, NULL) == 0)
+        flock(lock_fd, LOCK_EX);
     return file_write_atomic(FILE_HERE, path, buf_str(&text), 0600, err);
 }
 
@@ -98,19 +164,38 @@ static int unbind_others(struct data_disk *d, const char *id, struct err *err)
         const char *name = arena_strndup(a, file, strlen(file) - strlen(SUFFIX));
         if (name && !cstr_eq(name, d->name) &&
             data_disk_record_read(d->call, name, &other, NULL) == 0 && cstr_eq(other.id, id))
-            rc = write_record(d->call, name,
-                              &(struct data_disk_record){"", NULL, other.formats, "", ""}, err);
+            rc = write_record(
+                d->call, name,
+                &(struct data_disk_record){.id = "", .formats = other.formats, .serial = ""}, err);
     }
     return rc;
 }
 
 int data_disk_record_bind(struct data_disk *d, const char *id, int64_t formats, struct err *err)
 {
-    const struct data_disk_record r = {id, json_get(d->config, "disk"), formats,
-                                       d->disk ? d->disk->serial : d->record.serial, ""};
+    const struct data_disk_record r = {.id = id,
+                                       .selector = json_get(d->config, "disk"),
+                                       .formats = formats,
+                                       .serial = d->disk ? d->disk->serial : d->record.serial};
     if (cstr_eq(id, d->record.id) && formats == d->record.formats &&
-        json_equal(r.selector, d->record.selector))
+        json_equal(r.selector, d->record.selector) && !mirror_record_exists(&d->record.mirror))
         return 0; /* so that a full system disk does not keep it from being mounted */
     const int rc = unbind_others(d, id, err);
     return rc < 0 ? rc : write_record(d->call, d->name, &r, err);
+}
+
+int data_disk_record_mirror(struct data_disk *d, struct err *err)
+{
+    struct data_disk_record r = d->record;
+    r.mirror = d->mirror.plan.record;
+    r.history = d->mirror.history;
+    if (!cstr_eq(r.id, d->mirror.id)) {
+        const int rc = unbind_others(d, d->mirror.id, err);
+        if (rc < 0)
+            return rc;
+        r.id = d->mirror.id;
+        r.serial = d->mirror.source->serial;
+    }
+    r.selector = json_get(d->config, "disk");
+    return write_record(d->call, d->name, &r, err);
 }

@@ -1,5 +1,6 @@
 /* Formats, checks, mounts and unmounts a data disk. See data_disks_int.h. */
 #include <ctype.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "drivers/boot/device_links.h"
@@ -20,7 +21,7 @@
 
 #define E2FSCK SYSTEM_DIR "/sbin/e2fsck"
 
-static void deserve_event(struct data_disk *d, const char *reason, const char *message)
+void data_disk_deserve_event(struct data_disk *d, const char *reason, const char *message)
 {
     json_set_cstr(d->call->arena, d->call->result, "reason", reason);
     json_set_cstr(d->call->arena, d->call->result, "message", message ? message : "");
@@ -51,15 +52,15 @@ static int check_blank(const struct data_disk *d, const struct gpt_disk *disk, s
     if (blank < 0)
         return err_set(err, -blank, "cannot read it: %s", err_text(blank));
     return blank ? 0
-                 : err_set(err, E_EXISTS, "it holds data. To erase it, set wipe: %s",
+                 : err_set(err, E_EXISTS, "it holds data. To erase it, set %s: %s",
+                           d->step == DATA_DISK_STEP_FORMAT ? "wipe" : "mirror_wipe",
                            d->decision.wipe_code);
 }
 
 /* What has been decided is checked once more while nothing else can claim the disk. */
-static int begin_format(struct data_disk *d, struct data_disk_layout *layout, struct err *err)
+int data_disk_erase(struct data_disk *d, struct data_disk_layout *ret_layout, struct err *err)
 {
     CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
-    char id[GPT_GUID_TEXT];
     int rc = raw_disk_open(&disk, d->disk->path, RAW_DISK_EXCLUSIVE, err);
     if (rc < 0)
         return rc;
@@ -68,11 +69,8 @@ static int begin_format(struct data_disk *d, struct data_disk_layout *layout, st
     const struct data_disk_inspection now = data_disk_layout_inspect(&disk.io);
     if (now.content != d->found.content || memcmp(now.digest, d->found.digest, SHA256_BYTES) != 0)
         return err_set(err, E_BUSY, "its content has changed");
-    if ((rc = check_unused(&disk, err)) < 0 ||
-        (rc = data_disk_layout_begin(&disk.io, layout, err)) < 0)
-        return rc;
-    return data_disk_record_bind(d, gpt_guid_format(layout->partition.guid, id),
-                                 d->record.formats + 1, err);
+    rc = check_unused(&disk, err);
+    return rc < 0 ? rc : data_disk_layout_begin(&disk.io, ret_layout, err);
 }
 
 static int format(struct data_disk *d, const char *path, struct err *err)
@@ -90,13 +88,15 @@ static int format(struct data_disk *d, const char *path, struct err *err)
     data_disk_plan(d, true);
     if (d->call->arena->failed || d->step != DATA_DISK_STEP_FORMAT || !cstr_eq(d->disk->path, path))
         return err_set(err, E_BUSY, "the disks have changed");
-    if ((rc = begin_format(d, &layout, err)) < 0)
+    if ((rc = data_disk_erase(d, &layout, err)) < 0 ||
+        (rc = data_disk_record_bind(d, gpt_guid_format(layout.partition.guid, id),
+                                    d->record.formats + 1, err)) < 0)
         return rc;
     const struct ext4_new fs = {.device = path,
                                 .offset_bytes = layout.partition.first * disk.io.sector_bytes,
                                 .size_bytes = partition_bytes(&disk.io, &layout),
                                 .label = PARTITION_DATA,
-                                .uuid = gpt_guid_format(layout.partition.guid, id)};
+                                .uuid = id};
     if ((rc = ext4_tools_create(&fs, err)) < 0)
         return rc;
     if (disk.io.sync(disk.io.ctx) < 0)
@@ -105,8 +105,8 @@ static int format(struct data_disk *d, const char *path, struct err *err)
         return rc;
     if (disks_reread_partitions(disk.fd) < 0)
         log_info("%s: the kernel gets its partition when it is mounted", path);
-    deserve_event(d, "DataDiskFormatted",
-                  arena_printf(d->call->arena, "formatted %s as disk %s", path, id));
+    data_disk_deserve_event(d, "DataDiskFormatted",
+                            arena_printf(d->call->arena, "formatted %s as disk %s", path, id));
     return 0;
 }
 
@@ -147,23 +147,29 @@ static int check_and_mount(struct data_disk *d, const char *partition, bool has_
     if (raw_disk_is_claimed(partition))
         return err_set(err, E_CONFLICT, "%s", DATA_DISK_STILL_IN_USE);
     if (ext4_tools_refuses_writes(partition)) {
-        deserve_event(d, "DataDiskReadOnly", DATA_DISK_READ_ONLY);
+        data_disk_deserve_event(d, "DataDiskReadOnly", DATA_DISK_READ_ONLY);
         return ext4_tools_mount_read_only(partition, d->mount_point, err);
     }
     int rc = ext4_tools_check(E2FSCK, partition, &log, &repaired, err);
     if (rc < 0)
         return rc;
     if (repaired)
-        deserve_event(d, "DataDiskRepaired", "e2fsck has repaired its file system");
+        data_disk_deserve_event(d, "DataDiskRepaired", "e2fsck has repaired its file system");
     if ((rc = mount_clean(d, partition, err)) == 0)
         ext4_tools_record_repair(partition, d->mount_point,
                                  has_errors || repaired ? buf_str(&log) : STR(""));
     return rc;
 }
 
+const char *data_disk_partition_path(struct arena *a, const char *disk, unsigned number)
+{
+    return arena_printf(a, "%s%s%u", disk,
+                        isdigit((unsigned char)disk[strlen(disk) - 1]) ? "p" : "", number);
+}
+
 /* After a format, the kernel may still have the earlier partitions. */
-static int update_kernel(const struct raw_disk *disk, const struct data_disk_layout *l,
-                         struct err *err)
+int data_disk_update_kernel(const struct raw_disk *disk, const struct data_disk_layout *l,
+                            struct err *err)
 {
     const int rc =
         disks_set_partition(disk->fd, l->number, l->partition.first * disk->io.sector_bytes,
@@ -171,13 +177,45 @@ static int update_kernel(const struct raw_disk *disk, const struct data_disk_lay
     return rc < 0 && disks_reread_partitions(disk->fd) < 0 ? rc : 0;
 }
 
-static int mount_disk(struct data_disk *d, struct err *err)
+int data_disk_mount(struct data_disk *d, const char *device, uint64_t size_bytes, struct err *err)
 {
     static const char *const modules[] = {"ext4", "quota_v2", NULL};
-    CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
-    struct data_disk_layout l;
+    struct raw_disk disk;
     struct volume_ext4 fs;
     struct err why = {0};
+    int rc = raw_disk_open(&disk, device, RAW_DISK_READ, err);
+    if (rc == 0)
+        rc = volume_read_ext4(&disk.io, &(struct gpt_partition){.name = "it"}, &fs, err);
+    raw_disk_close(&disk);
+    if (rc < 0 || (rc = modules_load(modules, err)) < 0 ||
+        (rc = data_disk_make_mount_point(d->mount_point, err)) < 0 ||
+        (rc = check_and_mount(d, device, fs.has_errors, err)) < 0)
+        return rc;
+    const uint64_t blocks = size_bytes / EXT4_TOOLS_BLOCK_BYTES;
+    if (blocks > fs.size_bytes / EXT4_TOOLS_BLOCK_BYTES && !data_disk_is_read_only(d) &&
+        disks_grow_ext4(d->mount_point, blocks, &why) < 0)
+        data_disk_deserve_event(d, "DataDiskNotGrown", why.text);
+    return 0;
+}
+
+/* False: it is still a plain disk, and is mounted as one. */
+static bool convert(struct data_disk *d, struct data_disk_layout l)
+{
+    CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
+    struct err why = {0};
+    if (raw_disk_open(&disk, d->disk->path, RAW_DISK_EXCLUSIVE, &why) < 0 ||
+        data_disk_layout_convert(&disk.io, &l, time(NULL), &why) < 0) {
+        data_disk_deserve_event(d, "DataDiskNotMirrored", why.text);
+        return disk.fd >= 0 && !data_disk_layout_read(&disk.io, &l);
+    }
+    data_disk_deserve_event(d, "MirrorCreated", "it is now the first half of a mirror");
+    return true;
+}
+
+static int mount_disk(struct data_disk *d, struct err *err)
+{
+    CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
+    struct data_disk_layout l;
     char id[GPT_GUID_TEXT];
     const char *path = d->disk->path;
     int rc = raw_disk_open(&disk, path, d->disk->read_only ? RAW_DISK_READ : RAW_DISK_WRITE, err);
@@ -186,23 +224,16 @@ static int mount_disk(struct data_disk *d, struct err *err)
     if (!data_disk_layout_read(&disk.io, &l) ||
         !cstr_eq(gpt_guid_format(l.partition.guid, id), d->found.id))
         return err_set(err, E_BUSY, "the disks have changed");
-    const char *partition =
-        arena_printf(d->call->arena, "%s%s%u", path,
-                     isdigit((unsigned char)path[strlen(path) - 1]) ? "p" : "", l.number);
+    const char *partition = data_disk_partition_path(d->call->arena, path, l.number);
     if (!partition)
         return err_set(err, E_NOMEM, "out of memory");
     if ((rc = data_disk_record_bind(d, id, d->record.formats, err)) < 0 ||
-        (rc = volume_read_ext4(&disk.io, &l.partition, &fs, err)) < 0 ||
-        (rc = data_disk_layout_grow(&disk.io, &l, err)) < 0 ||
-        (rc = update_kernel(&disk, &l, err)) < 0 || (rc = modules_load(modules, err)) < 0 ||
-        (rc = data_disk_make_mount_point(d->mount_point, err)) < 0 ||
-        (rc = check_and_mount(d, partition, fs.has_errors, err)) < 0)
+        (rc = data_disk_layout_grow(&disk.io, &l, err)) < 0)
         return rc;
-    const uint64_t blocks = partition_bytes(&disk.io, &l) / EXT4_TOOLS_BLOCK_BYTES;
-    if (blocks > fs.size_bytes / EXT4_TOOLS_BLOCK_BYTES && !data_disk_is_read_only(d) &&
-        disks_grow_ext4(d->mount_point, blocks, &why) < 0)
-        deserve_event(d, "DataDiskNotGrown", why.text);
-    return 0;
+    if (mirror_is_due(d) && convert(d, l))
+        return 0;
+    rc = data_disk_update_kernel(&disk, &l, err);
+    return rc < 0 ? rc : data_disk_mount(d, partition, partition_bytes(&disk.io, &l), err);
 }
 
 /* Running containers keep their own mounts of it. */
@@ -211,9 +242,11 @@ static int unmount(struct data_disk *d, struct err *err)
     const int rc = disks_detach(d->mount_point);
     if (rc < 0)
         return err_set(err, -rc, "cannot unmount %s: %s", d->mount_point, err_text(rc));
-    deserve_event(d, "DataDiskUnmounted",
-                  arena_printf(d->call->arena, "unmounted, because %s",
-                               json_path_cstr(d->status, "message")));
+    data_disk_deserve_event(d, "DataDiskUnmounted",
+                            arena_printf(d->call->arena, "unmounted, because %s",
+                                         json_path_cstr(d->status, "message")));
+    if (mirror_record_exists(&d->record.mirror))
+        mirror_stop_if_unused(d);
     return 0;
 }
 
@@ -241,6 +274,11 @@ int data_disk_take_step(struct data_disk *d, struct err *err)
         return data_disk_record_bind(d, d->record.id, d->record.formats, err);
     case DATA_DISK_STEP_UNMOUNT:
         return unmount(d, err);
+    case DATA_DISK_STEP_MOUNT_MIRROR:
+    case DATA_DISK_STEP_STOP_MIRROR:
+    case DATA_DISK_STEP_CHANGE_MIRROR:
+    case DATA_DISK_STEP_CHECK_MIRROR:
+        return mirror_take_step(d, err);
     case DATA_DISK_STEP_NONE:
         break;
     }

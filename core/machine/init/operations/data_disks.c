@@ -138,6 +138,11 @@ static void plan(struct data_disk *d, const char *name, bool locked)
         plan_on_host(d);
     if (d->step)
         json_set_bool(a, d->status, "due", true);
+    if (d->step >= DATA_DISK_STEP_MOUNT_MIRROR)
+        json_set_cstr(a, d->status, "step",
+                      arena_printf(a, "%d %d %s %s", d->step, d->mirror.plan.step,
+                                   d->mirror.other ? d->mirror.other->path : "",
+                                   d->decision.wipe_code));
 }
 
 static int read_settings(struct data_disk *d, struct err *err)
@@ -175,6 +180,15 @@ static void protect_mount_point(const struct data_disk *d)
         log_warn("data disk %s: %s", d->name, why.text);
 }
 
+/* Not left to its step, which may wait for hours of work on another disk. */
+static void record_failed_member(struct data_disk *d)
+{
+    struct err why = {0};
+    if (d->mirror.plan.step == MIRROR_STEP_RECORD && d->mirror.plan.lost &&
+        !d->call->arena->failed && data_disk_record_mirror(d, &why) < 0)
+        log_warn("data disk %s: %s", d->name, why.text);
+}
+
 /* A failure must not hide the disks. That one is then refused, with the remedy. */
 static void store_former_disks(struct operation_call *call)
 {
@@ -208,6 +222,7 @@ int operation_data_disks_status(struct operation_call *call, struct err *err)
         plan(&d, m->key.p, rc == 0);
         if (call->appliance && rc == 0 && d.mount_point)
             protect_mount_point(&d);
+        record_failed_member(&d);
         json_append(a, disks, d.status);
     }
     return 0;

@@ -312,15 +312,46 @@ static int mount_if_data_disk(const char *device, const char *id, const char *mo
     return rc < 0 ? rc : ext4_tools_mount_read_only(partition, mount_point, err);
 }
 
+/* Reading destroys nothing, so a half that is alone is opened even if it is out of date. */
+static int mount_half(struct data_disk *d, struct err *err)
+{
+    struct mirror_disk halves[MIRROR_HALVES_MAX];
+    const struct data_disk_candidate *disks[MIRROR_HALVES_MAX];
+    size_t count = 0, whole = 0, last = 0;
+    data_disk_list(d);
+    for (size_t i = 0; i < d->machine.count && count < MIRROR_HALVES_MAX; i++) {
+        const struct data_disk_candidate *c = disks[count] = &d->machine.disks[i];
+        if (!c->half || !cstr_eq(c->id, d->record.id))
+            continue;
+        whole += c->half->whole;
+        last = c->half->whole ? count : last;
+        halves[count++] =
+            (struct mirror_disk){c->serial, d->record.selector, c->half, false, false};
+    }
+    const struct mirror_plan plan = mirror_plan_start(&d->record.mirror, halves, count, true, true);
+    if (!count)
+        return err_set(err, E_NOT_FOUND, "this data disk is not attached");
+    if (!whole)
+        return err_set(err, E_NOT_FOUND, "only an unfinished half of this mirror is attached");
+    if (!plan.source && whole > 1)
+        return err_set(err, E_CONFLICT,
+                       "the halves of this mirror have run apart. Detach one to read the other");
+    const char *path = disks[plan.source ? (size_t)(plan.source - halves) : last]->path;
+    if (!plan.source)
+        log_warn("data disk %s: %s may be out of date", d->name, path);
+    return mirror_mount_read_only(d->call->arena, path, d->mount_point, err);
+}
+
 int rescue_disk_mount_data(struct operation_call *call, const char *name, const char *mount_point,
                            struct err *err)
 {
-    struct data_disk_record record;
-    int rc = data_disk_record_read(call, name, &record, err);
+    struct data_disk d = {.call = call, .name = name, .mount_point = mount_point};
+    int rc = data_disk_record_read(call, name, &d.record, err);
     if (rc < 0)
         return rc;
-    for (const char *const *device = disk_search_list(call->arena); device && *device; device++)
-        if ((rc = mount_if_data_disk(*device, record.id, mount_point, err)) <= 0)
+    for (const char *const *device = disk_search_list(call->arena);
+         device && *device && !mirror_record_exists(&d.record.mirror); device++)
+        if ((rc = mount_if_data_disk(*device, d.record.id, mount_point, err)) <= 0)
             return rc;
-    return err_set(err, E_NOT_FOUND, "this data disk is not attached");
+    return mount_half(&d, err);
 }

@@ -54,10 +54,12 @@ export function useDiskChoice(
 export function AddDataDisk({ machine }: OnMachine): VNode {
   const [name, setName] = useState("");
   const [disk, diskField] = useDiskChoice(machine, "Disk");
+  const [mirror, mirrorField] = useDiskChoice(machine, "Mirror", disk);
   const run = async (): Promise<void> => {
     await disks.createClass(name);
     await disks.addEntry(machine, "data_disks", name, {
       disk: disk && disks.selectorOf(machine, disk),
+      mirror: mirror && disks.selectorOf(machine, mirror),
     });
   };
   return (
@@ -65,6 +67,7 @@ export function AddDataDisk({ machine }: OnMachine): VNode {
       <p>A blank disk is formatted. Claims use it through a StorageClass of the same name.</p>
       <NameField value={name} onChange={setName} />
       {diskField}
+      {mirrorField}
     </Confirm>
   );
 }

@@ -17,6 +17,7 @@ import { Notice, Placeholder, Section } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
 import { type Column, stateColumn, Table } from "../components/table";
 import { formatBytes, join } from "../model/format";
+import { MirrorAction, Mirrors } from "./mirrors";
 
 type Mounted = disks.DataDisk | disks.ExistingDisk;
 
@@ -112,6 +113,7 @@ function DataDisks({ machine }: OnMachine): VNode {
           </ConfirmCode>
         </Action>
       )}{" "}
+      <MirrorAction machine={machine} disk={disk} />{" "}
       <Remove machine={machine} of="data_disks" name={disk.name} />
     </>
   );
@@ -198,6 +200,7 @@ export default function NodeStorage({ object: node }: { object: KubeNode }): VNo
       )}
       <Disks machine={machine} />
       <DataDisks machine={machine} />
+      <Mirrors machine={machine} />
       {machine.status.appliance && <ExistingDisks machine={machine} />}
     </>
   );

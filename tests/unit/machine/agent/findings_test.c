@@ -236,6 +236,29 @@ static void a_new_disk_is_read_at_once_unless_it_is_remote(void **state)
     assert_int_equal(scans[FINDINGS_SCAN_SMART], 2);
 }
 
+static void report_mirror(int failures)
+{
+    json_set(&arena, fake.status, "dataDisks",
+             tree("[{'name':'bulk','id':'i','path':'/p','mirror':{'members':[],'failures':%d,"
+                  "'lastFailure':'lost'}}]",
+                  failures));
+    run_minutes(1);
+}
+
+static void each_loss_of_a_mirrors_member_is_raised_once(void **state)
+{
+    (void)state;
+    report_mirror(0);
+    assert_string_equal(raised_id(), "");
+    for (int failures = 1; failures <= 2; failures++) {
+        report_mirror(failures);
+        assert_string_not_equal(raised_id(), "");
+        sync_with(NULL, raised_id());
+        report_mirror(failures);
+        assert_string_equal(raised_id(), "");
+    }
+}
+
 static void health_bounds_what_a_node_reports(void **state)
 {
     struct json *list = json_array_at(&arena, fake.status, "findings");
@@ -306,6 +329,7 @@ int main(void)
         TEST(a_data_disk_that_was_left_out_is_read_again_until_it_responds),
         TEST(a_disk_that_has_disappeared_counts_only_if_it_was_fixed),
         TEST(a_new_disk_is_read_at_once_unless_it_is_remote),
+        TEST(each_loss_of_a_mirrors_member_is_raised_once),
         TEST(health_bounds_what_a_node_reports),
         TEST(an_acknowledged_warning_is_a_note_until_the_disk_is_gone),
         TEST(a_note_needs_no_acknowledgement_and_can_replace_a_problem),

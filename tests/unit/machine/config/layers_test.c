@@ -317,12 +317,14 @@ static void new_values_need_a_format(void **state)
     static const struct config_addition additions[] = {
         {"disable[]", GATE_SECRET_FILES, "forced-detach"},
         {"storage.encrypt", GATE_SECRET_FILES, NULL},
+        {"storage.data_disks.*.mirror", GATE_SECRET_FILES, NULL},
         {0},
     };
     static const char *const cases[][2] = {
         {"{disable: [dns], storage: {}}", ""},
         {"disable: [dns, forced-detach]", "disable[1]"},
         {"storage: {encrypt: false}", "storage.encrypt"},
+        {"storage: {data_disks: {a: {disk: /a}, b: {mirror: /b}}}", "storage.data_disks.b.mirror"},
     };
     const uint32_t format = format_of_gate(GATE_SECRET_FILES);
     (void)state;

@@ -1,0 +1,238 @@
+/*
+ * Assembles a mirrored data disk, and changes its members. See data_disks_int.h. Each step stores
+ * its record first, so the array never has a member that the record lacks, and a power cut leaves
+ * no member current that has missed a write because of a step.
+ */
+#include <stdio.h>
+
+#include "drivers/boot/device_links.h"
+#include "drivers/boot/ext4_tools.h"
+#include "drivers/boot/modules.h"
+#include "drivers/boot/sysfs.h"
+#include "drivers/install/disk_search.h"
+#include "drivers/replica/replica.h"
+#include "kernel-glue/abi/path.h"
+#include "kernel-glue/boot/disks.h"
+#include "kernel-glue/boot/md.h"
+#include "lib/base/log.h"
+#include "lib/port/file.h"
+#include "machine/init/operations/data_disks_int.h"
+
+/* Gives the kernel the partition of a half, or only its file system, and returns the path.
+ * expected: its superblock as it was planned with; or NULL. */
+static int open_half(struct arena *a, const char *path, const struct mirror_half *expected,
+                     bool only_data, const char **ret_partition, struct err *err)
+{
+    CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
+    struct data_disk_layout l;
+    struct mirror_half half;
+    char id[GPT_GUID_TEXT];
+    int rc = raw_disk_open(&disk, path, only_data ? RAW_DISK_READ : RAW_DISK_WRITE, err);
+    if (rc < 0)
+        return err_wrap(err, rc, "%s", path);
+    if (!data_disk_layout_read_half(&disk.io, &l, &half, id) ||
+        (expected && (!cstr_eq(half.id, expected->id) || half.events != expected->events)))
+        return err_set(err, E_BUSY, "the disks have changed");
+    if (only_data)
+        l.partition = data_disk_layout_half_data(&disk.io, &l);
+    else if (l.table.needs_write && (rc = gpt_write(&disk.io, &l.table, err)) < 0)
+        return err_wrap(err, rc, "%s", path);
+    CLEANUP_FD const int lock = device_links_lock(err); /* an update opens every partition */
+    if (lock < 0 || (rc = data_disk_update_kernel(&disk, &l, err)) < 0)
+        return lock < 0 ? lock : err_wrap(err, rc, "%s", path);
+    const char *partition = data_disk_partition_path(a, path, l.number);
+    if (!partition)
+        return err_set(err, E_NOMEM, "out of memory");
+    *ret_partition = partition;
+    return 0;
+}
+
+int mirror_mount_read_only(struct arena *a, const char *disk, const char *mount_point,
+                           struct err *err)
+{
+    static const char *const modules[] = {"ext4", "quota_v2", NULL};
+    const char *partition;
+    int rc = modules_load(modules, err);
+    if (rc < 0 || (rc = open_half(a, disk, NULL, true, &partition, err)) < 0)
+        return rc;
+    return ext4_tools_mount_read_only(partition, mount_point, err);
+}
+
+void mirror_stop_if_unused(struct data_disk *d)
+{
+    const char *array =
+        mirror_array_path(d->call->arena, d->mirror.id ? d->mirror.id : d->record.id);
+    struct err why = {0};
+    if (!raw_disk_is_claimed(array) && md_stop(array, &why) < 0)
+        log_warn("data disk %s: %s", d->name, why.text);
+}
+
+static int assemble(struct data_disk *d, struct err *err)
+{
+    static const char *const modules[] = {"raid1", NULL};
+    struct arena *a = d->call->arena;
+    const struct data_disk_mirror *m = &d->mirror;
+    const char *first, *second = NULL;
+    int rc = modules_load(modules, err);
+    if (rc < 0 || (rc = open_half(a, m->source->path, m->source->half, false, &first, err)) < 0 ||
+        (m->other && (rc = open_half(a, m->other->path, m->other->half, false, &second, err)) < 0))
+        return rc;
+    /* Together they change no record, so a full system disk does not keep them from running. */
+    if (!second && (rc = data_disk_record_mirror(d, err)) < 0)
+        return rc;
+    return md_assemble(m->array, first, second, err);
+}
+
+/* DRBD would take a copy that has gone back in time for the one that it last saw, and would send it
+ * only the changes since then. This is mounted where the kubelet does not look. */
+static int give_up_copies(struct data_disk *d, struct err *err)
+{
+    struct arena *a = d->call->arena;
+    struct data_disk aside = *d;
+    aside.mount_point = arena_printf(a, "%s/" DATA_DISKS_DIR "/.aside", d->call->data_dir);
+    const char *pattern = arena_printf(
+        a, "%s/" DATA_DISKS_DIR "/.aside/" DATA_DISK_DIRECTORY_PREFIX "*/*/", d->call->data_dir);
+    int rc = a->failed ? err_set(err, E_NOMEM, "out of memory")
+                       : data_disk_mount(&aside, d->mirror.array, 0, err);
+    if (rc < 0)
+        return rc;
+    d->mirror.history.went_back = data_disk_is_read_only(&aside);
+    for (const char *const *dir = sysfs_list(a, pattern);
+         rc == 0 && !d->mirror.history.went_back && *dir; dir++)
+        rc = replica_give_up_copy(*dir, err);
+    while (disks_unmount(aside.mount_point) == 0)
+        continue;
+    if (rc == 0 && a->failed)
+        rc = err_set(err, E_NOMEM, "out of memory");
+    return rc < 0 ? rc : data_disk_record_mirror(d, err);
+}
+
+static int mount_mirror(struct data_disk *d, struct err *err)
+{
+    const struct data_disk_candidate *source = d->mirror.source;
+    if (source && source->read_only) {
+        data_disk_deserve_event(d, "DataDiskReadOnly", DATA_DISK_READ_ONLY);
+        const int rc = cstr_eq(d->record.id, d->mirror.id) ? 0 : data_disk_record_mirror(d, err);
+        return rc < 0 ? rc
+                      : mirror_mount_read_only(d->call->arena, source->path, d->mount_point, err);
+    }
+    int rc = source ? assemble(d, err) : 0;
+    if (rc == 0 && d->mirror.history.went_back)
+        rc = give_up_copies(d, err);
+    if (rc == 0)
+        rc = data_disk_mount(d, d->mirror.array, source ? source->half->size_bytes : 0, err);
+    if (rc < 0)
+        mirror_stop_if_unused(d);
+    return rc;
+}
+
+static int make_half(struct data_disk *d, char ret_id[GPT_GUID_TEXT], struct err *err)
+{
+    CLEANUP_RAW_DISK struct raw_disk disk = {
+        .fd = -1}; /* while it is open, the path is this disk's */
+    struct data_disk_layout l;
+    const char *path = d->disk->path;
+    int rc = raw_disk_open(&disk, path, RAW_DISK_WRITE, err);
+    if (rc < 0)
+        return rc;
+    if (d->decision.action == DATA_DISK_FORMAT_IF_BLANK)
+        disk_search_settle(d->call->arena);
+    d->machine.disks = NULL;
+    data_disk_plan(d, true);
+    if (d->call->arena->failed || d->step != DATA_DISK_STEP_CHANGE_MIRROR ||
+        d->mirror.plan.step != MIRROR_STEP_ADD || !cstr_eq(d->disk->path, path))
+        return err_set(err, E_BUSY, "the disks have changed");
+    d->record.formats++; /* which ends its wipe code */
+    if ((rc = data_disk_erase(d, &l, err)) < 0)
+        return rc;
+    gpt_guid_format(l.partition.guid, ret_id);
+    return data_disk_layout_make_half(&disk.io, &l, &d->mirror.source_half, d->mirror.plan.number,
+                                      err);
+}
+
+/* The member that is kept may have failed since the plan, which for a new disk is minutes old. */
+static int remove_other(struct data_disk *d, struct err *err)
+{
+    const struct data_disk_mirror *m = &d->mirror;
+    const dev_t other = m->devices[!m->plan.kept];
+    struct md_member kept;
+    int rc = md_get_member(m->array, m->plan.record.members[m->plan.kept].number, &kept, err);
+    if (rc == 0 && !kept.in_sync)
+        return err_set(err, E_BUSY, "the disks have changed");
+    if (rc < 0 || (rc = data_disk_record_mirror(d, err)) < 0)
+        return rc;
+    return other ? md_remove(m->array, other, err) : 0;
+}
+
+static int join(struct data_disk *d, struct err *err)
+{
+    struct data_disk_mirror *m = &d->mirror;
+    const bool is_new = m->plan.step == MIRROR_STEP_ADD;
+    const char *path = d->disk->path, *partition;
+    char *id = arena_alloc(d->call->arena, GPT_GUID_TEXT);
+    if (!id)
+        return err_set(err, E_NOMEM, "out of memory");
+    int rc = is_new ? make_half(d, id, err) : 0;
+    if (rc < 0)
+        return err_wrap(err, rc, "cannot add %s", path);
+    if ((rc = open_half(d->call->arena, path, is_new ? NULL : d->disk->half, false, &partition,
+                        err)) < 0 ||
+        (rc = remove_other(d, err)) < 0)
+        return rc;
+    if (is_new) {
+        m->plan.record.members[!m->plan.kept] =
+            (struct mirror_member){id, d->disk->serial, m->selector, m->plan.number, MIRROR_OUT};
+        m->history.check_at = m->history.check_due_s = m->history.mismatched_sectors = 0;
+        rc = data_disk_record_mirror(d, err);
+    }
+    if (rc < 0 || (rc = md_add(m->array, partition, err)) < 0)
+        return rc;
+    data_disk_deserve_event(
+        d, "MirrorRebuilding",
+        arena_printf(d->call->arena, "copying %s to %s", is_new ? "it" : "its changes", path));
+    return 0;
+}
+
+static int record(struct data_disk *d, struct err *err)
+{
+    const struct data_disk_mirror *m = &d->mirror;
+    for (size_t i = 0; i < MIRROR_MEMBERS; i++)
+        if (m->plan.record.members[i].state == MIRROR_CURRENT &&
+            d->record.mirror.members[i].state != MIRROR_CURRENT)
+            data_disk_deserve_event(d, "MirrorSynchronized", "both halves are current");
+    if (m->history.checked_s != d->record.history.checked_s)
+        data_disk_deserve_event(d, "MirrorChecked", "both halves have been read");
+    return data_disk_record_mirror(d, err);
+}
+
+static int put(struct data_disk *d, const char *attribute, const char *value, struct err *err)
+{
+    const char *path =
+        arena_printf(d->call->arena, "/sys/block/%s/md/%s", sysfs_name(d->mirror.array), attribute);
+    return path ? file_put(path, value, err) : err_set(err, E_NOMEM, "out of memory");
+}
+
+static int start_check(struct data_disk *d, struct err *err)
+{
+    struct mirror_history *h = &d->mirror.history;
+    char sector[24];
+    h->check_at = h->check_at ? h->check_at : 1;
+    snprintf(sector, sizeof sector, "%lld", (long long)h->check_at - 1);
+    int rc = put(d, "sync_min", sector, err);
+    if (rc < 0 || (rc = put(d, "sync_action", "check", err)) < 0)
+        return rc;
+    return data_disk_record_mirror(d, err);
+}
+
+int mirror_take_step(struct data_disk *d, struct err *err)
+{
+    if (d->step == DATA_DISK_STEP_MOUNT_MIRROR)
+        return mount_mirror(d, err);
+    if (d->step == DATA_DISK_STEP_STOP_MIRROR)
+        return md_stop(d->mirror.array, err);
+    if (d->step == DATA_DISK_STEP_CHECK_MIRROR)
+        return start_check(d, err);
+    if (d->mirror.plan.step == MIRROR_STEP_RECORD)
+        return record(d, err);
+    return d->mirror.plan.step == MIRROR_STEP_REMOVE ? remove_other(d, err) : join(d, err);
+}

@@ -1,0 +1,320 @@
+#!/usr/bin/env python3
+# timeout: 5400
+"""docs/storage/mirrors.md on the appliance. Arguments select parts, each with a machine of its own: members, halves."""
+
+import json
+import sys
+from pathlib import Path
+
+from data_disks_long import Machine
+
+import cluster  # noqa: E402
+import pods  # noqa: E402
+import steps  # noqa: E402
+from pc import MIB, run  # noqa: E402
+from pods import Object, same  # noqa: E402
+
+PAGE = "docs/storage/mirrors.md"
+SERIALS = {"a": "WD-1234", "b": "WD-5678", "c": "WD-9012"}  # of the guide
+PLAIN = "storage: {data_disks: {bulk: {disk: {serial: WD-1234}}}}\n"
+MIRRORED = "storage: {data_disks: {bulk: {disk: {serial: WD-1234}, mirror: {serial: WD-5678}}}}\n"
+DISK_MIB = 160
+
+
+class Mirrored(Machine):
+    pod_number = 0
+
+    def drives(self, names: str) -> str:
+        for name in names:
+            self.disk(name, DISK_MIB)
+        return " ".join(self.scsi(name, SERIALS[name]) for name in names)
+
+    def plug(self, name: str) -> None:
+        self.attach(name, SERIALS[name])
+
+    def wait_mirror(self, state: str, **members: str) -> Object:
+        """members: their states, by key."""
+        def is_so(disk: Object) -> bool:
+            found = {member.get("key"): member["state"] for member in disk.get("mirror", {}).get("members", [])}
+            return disk.get("phase") == "Ready" and disk.get("mirror", {}).get("state") == state and members.items() <= found.items()
+        return dict(self.node.until(lambda: self.node.disks().get("bulk", {}), is_so)["mirror"])
+
+    def wait_finding(self, reason: str, text: str = "") -> None:
+        self.node.until(lambda: self.node.get("nodemachine", "node1")["status"].get("findings", []),
+                        lambda found: any(f["reason"] == reason and text in f["message"] and not f.get("acknowledged") for f in found))
+        self.shell.script("keelson acknowledge node1")
+
+    def follow(self, heading: str, index: int | None = None) -> str:
+        return self.shell.run(PAGE, heading, index)
+
+    def wait_applied(self) -> None:
+        self.node.until(lambda: self.node.get("nodeconfiguration", "node1-disks"), lambda c: (
+            c.get("status", {}).get("observedGeneration") == c["metadata"]["generation"] and
+            any(condition["type"] == "Applied" and condition["status"] == "True" for condition in c["status"]["conditions"])))
+
+    def new_pod(self, size: str = "") -> None:
+        """It runs only after this boot has mounted the disk, whose status is then of this boot too."""
+        self.pod_number += 1
+        self.node.start(f"user{self.pod_number}", "data", size)
+        self.node.wait_running(f"user{self.pod_number}")
+
+    def sh(self, script: str) -> str:
+        return self.node.run(f"user{self.pod_number}", script)
+
+    def host(self, script: str) -> str:
+        name = f"inspector{self.pod_number}"
+        self.node.apply(pods.pod(name, **pods.INSPECTOR, nodeName="node1"))
+        self.node.wait_running(name)
+        return self.node.run(name, script)
+
+    def note(self, word: str) -> None:
+        self.sh(f"echo {word} >>/v/notes; sync /v/notes /v")
+
+    def check_data(self, notes: str) -> None:
+        same(self.sh("cd /v && md5sum -c sum >/dev/null && cat notes").split(), notes.split())
+
+    def fill(self) -> None:
+        self.load_images("busybox")
+        self.shell.run("docs/storage/data-disks.md", "2. Use it")
+        self.new_pod("64Mi")
+        self.sh("cd /v && dd if=/dev/urandom of=photo bs=1M count=8 && md5sum photo >sum && sync")
+        self.note("first")
+
+    def read_half(self, name: str) -> list[str]:
+        """Its notes, without Keelson and without md."""
+        disk, path = self.disk(name), ""
+        same(list(disk.partitions()), ["KEELSON-MIRROR"])
+        same(run("blkid", "-p", "-O", str(disk.offset("KEELSON-MIRROR")), "-ovalue", "-sTYPE", "-sVERSION", disk.path).split(),
+             ["1.2", "linux_raid_member"])
+        data = f"{disk.path}?offset={MIB}"
+        run("e2fsck", "-fn", data)
+        for start in "keelson-", "pvc-":
+            listed = [line.split("/")[5] for line in run("debugfs", "-R", f"ls -p {path or '/'}", data).split()]
+            path += "/" + next(entry for entry in listed if entry.startswith(start))
+        return run("debugfs", "-R", f"cat {path}/notes", data).split()
+
+    def check_equal(self, one: str, other: str) -> None:
+        run("cmp", "-i", str(MIB), "-n", str((DISK_MIB - 2) * MIB), self.disk(one).path, self.disk(other).path)
+
+    def slow(self, names: str) -> str:
+        """A rebuild of b lasts for longer than the test waits."""
+        return self.drives(names).replace("id=b,", "id=b,throttling.bps-write=400000,")
+
+
+# ---- members ----
+def a_disk_in_use_gains_a_mirror_at_the_next_boot(m: Mirrored) -> None:
+    m.boot(m.slow("ab"))
+    m.fill()
+    m.protect("b")
+    m.follow("Add a mirror", 0)
+    assert "Reboot the node" in m.wait_mirror("Pending")["message"]
+    m.check_untouched()
+    before, seen = m.node.disks()["bulk"], len(m.console())
+    m.follow("Add a mirror", 1)
+    m.wait_ready(after=seen)
+    m.wait_mirror("Rebuilding", disk="Current", mirror="Rebuilding")
+    same([m.node.disks()["bulk"][key] for key in ("id", "path")], [before["id"], before["path"]])
+    m.new_pod()
+    m.check_data("first")
+
+
+def the_rebuild_survives_power_cuts(m: Mirrored) -> None:
+    m.node.until(lambda: m.wait_mirror("Rebuilding"), lambda mirror: 0 < mirror.get("progressPercent", 0) < 100)
+    m.note("second")
+    m.boot(m.slow("b"))
+    m.node.wait_disk("bulk", "Refused", "only an unfinished half is attached")
+    m.boot(m.slow("ba"))
+    m.new_pod()
+    m.wait_mirror("Rebuilding", disk="Current", mirror="Rebuilding")
+    m.note("third")
+    m.boot(m.drives("ab"))
+    m.new_pod()
+    m.wait_mirror("Synchronized", disk="Current", mirror="Current")
+    m.check_data("first second third")
+    assert "bulk Ready Synchronized" in m.follow("Check a mirror")
+    same([f for f in m.node.get("nodemachine", "node1")["status"].get("findings", []) if f["reason"] == "MirrorDegraded"], [])
+
+
+def a_pulled_disk_stops_no_pod_and_catches_up(m: Mirrored) -> None:
+    m.detach("a")
+    m.note("fourth")
+    m.wait_mirror("Degraded", disk="Missing", mirror="Current")
+    m.wait_finding("MirrorDegraded", "WD-1234")
+    m.note("fifth")
+    m.plug("a")
+    m.node.wait_event("node1", "copying its changes")
+    m.wait_mirror("Synchronized")
+    m.check_data("first second third fourth fifth")
+
+
+def the_monthly_check_finds_a_read_error(m: Mirrored) -> None:
+    m.host("""sed -i 's/"checkDue":[0-9]*/"checkDue":1/' /host/state/disks/bulk.json""")
+    same(m.node.until(lambda: m.wait_mirror("Synchronized"), lambda mirror: "lastCheckTime" in mirror).get("mismatchedSectors", 0), 0)
+    m.stop()
+    m.check_equal("a", "b")
+    (m.dir / "faults").write_text(f'[inject-error]\nevent = "none"\niotype = "read"\nerrno = "5"\nsector = "{150 * MIB // 512}"\n')
+    m.boot(m.drives("b") + " " + m.drives("a").replace("file=", "file=blkdebug:faults:"))
+    m.new_pod()
+    m.host("""sed -i 's/"checkDue":[0-9]*/"checkDue":1/' /host/state/disks/bulk.json""")
+    m.wait_finding("IOErrors", "WD-1234")
+    m.wait_mirror("Synchronized", disk="Current", mirror="Current")
+    m.check_data("first second third fourth fifth")
+
+
+def a_failed_member_is_replaced_by_a_disk_with_data(m: Mirrored) -> None:
+    device = next(Path(member["device"]).name for member in m.wait_mirror("Synchronized")["members"] if member["key"] == "disk")
+    m.host(f"echo offline >/host/sys/block/{device}/device/state")
+    m.note("sixth")
+    m.wait_mirror("Degraded", disk="Failed", mirror="Current")
+    m.wait_finding("MirrorDegraded", "WD-1234")
+    run("mke2fs", "-qF", m.disk("c", 2 * DISK_MIB).path)
+    m.protect("c")
+    m.plug("c")
+    m.follow("Replace a member")
+    m.wait_applied()
+    m.node.until(lambda: m.wait_mirror("Degraded", disk="Refused"), lambda mirror: "holds data" in mirror["message"])
+    m.check_untouched()
+    m.follow("Erase a disk for the mirror")
+    m.wait_mirror("Synchronized", disk="Current", mirror="Current")
+    m.note("seventh")
+    same(m.node.get("pod", f"user{m.pod_number}")["status"]["containerStatuses"][0]["restartCount"], 0)
+    m.stop()
+    m.check_equal("b", "c")
+    same(m.read_half("c"), "first second third fourth fifth sixth seventh".split())
+
+
+# ---- halves ----
+def a_new_data_disk_is_mirrored_at_once(m: Mirrored) -> None:
+    m.boot(m.drives("ab"))
+    m.fill()
+    m.follow("Add a mirror", 0)  # the same as in keelson.yaml
+    m.wait_mirror("Synchronized", disk="Current", mirror="Current")
+    copy = f"/keelson-{m.node.disks()['bulk']['id']}/replica"
+    m.host(f"mkdir /host/state/disks/bulk{copy} && touch /host/state/disks/bulk{copy}/state")
+    m.stop()
+    m.check_equal("a", "b")
+    for name in "ab":
+        run("debugfs", "-w", "-R", f"ea_set {copy} trusted.keelson.replica 1", f"{m.disk(name).path}?offset={MIB}")
+    m.system.copy("synchronized")
+
+
+def one_half_boots_alone_and_the_other_then_waits(m: Mirrored) -> None:
+    m.boot(m.drives("a"))
+    m.new_pod()
+    assert m.wait_mirror("Degraded", disk="Current", mirror="Missing").get("failures") == 1, m.host("cat /host/state/disks/bulk.json")
+    m.wait_finding("MirrorDegraded", "WD-5678")
+    m.note("on-a")
+    same(m.host("ls /host/state/disks/bulk/*/replica"), "state\n")
+    m.stop()
+    m.protect("b")
+    m.boot(m.drives("b"))
+    m.node.wait_disk("bulk", "Refused", "may be out of date")
+    m.check_untouched()
+
+
+def the_owner_chooses_the_old_half_and_the_newer_is_kept(m: Mirrored) -> None:
+    m.follow("Choose a half")
+    m.new_pod()
+    m.check_data("first")
+    same(m.host("ls /host/state/disks/bulk/*/replica"), "")
+    m.note("on-b")
+    m.wait_applied()
+    m.protect("a")
+    m.boot(m.drives("ab"))
+    m.new_pod()
+    assert "has run apart" in m.wait_mirror("Degraded", disk="Stale", mirror="Current")["message"]
+    m.check_data("first on-b")
+    m.stop()
+    m.check_untouched()
+    m.system.copy("chosen")
+
+
+def halves_that_were_both_current_and_ran_apart_wait(m: Mirrored) -> None:
+    m.protect("a", "b")
+    run("cp", "--sparse=always", m.disk("synchronized").path, m.system.path)
+    m.boot(m.drives("ab"))
+    same(sum("useCode" in member for member in m.node.wait_disk("bulk", "Refused", "have run apart")["mirror"]["members"]), 2)
+    m.kill()
+    m.check_untouched()
+    run("cp", "--sparse=always", m.disk("chosen").path, m.system.path)
+
+
+def rescued_notes(m: Mirrored, names: str) -> list[str]:
+    """From a node whose system disk refuses writes."""
+    def curl(token: str, path: str, *options: str) -> str:
+        return run("curl", "-sSk", "--noproxy", "*", "--fail-with-body", "-H", f"Authorization: Bearer {token}", *options,
+                   f"https://127.0.0.1:10270{path}", cwd=m.dir)
+    (m.dir / "faults").write_text('[inject-error]\nevent = "none"\niotype = "write"\nerrno = "5"\n')
+    m.launch(f"{m.system.drive('nvme,serial=SYSTEM').replace('file=', 'file=blkdebug:faults:')} -device virtio-scsi-pci {m.drives(names)}")
+    code = m.wait(r"rescue +https://10\.0\.2\.15:10270  code (\S+)\s")[1]
+    m.monitor("hostfwd_add net0 tcp:127.0.0.1:10270-10.0.2.15:10270")
+    cluster.retry(lambda: curl("", "/ui/", "-o", "page"))
+    token = curl(code, "/session", "--data-binary", f"@{m.kubeconfig().parent}/recovery-passphrase.txt")
+    path = m.node.until(lambda: [row["path"] for row in map(json.loads, curl(token, "/volumes").splitlines()) if row.get("claim") == "default/data"], bool)[0]
+    curl(token, f"/files/content?path={path}", "-o", "volume.tar")
+    return run("tar", "-xOf", m.dir / "volume.tar", "./notes").split()
+
+
+def the_rescue_page_opens_either_half(m: Mirrored) -> None:
+    same(rescued_notes(m, "ab"), ["first", "on-b"])
+    same(rescued_notes(m, "a"), ["first", "on-a"])
+    m.check_untouched()
+
+
+def the_half_that_was_given_up_is_imported_after_a_reset(m: Mirrored) -> None:
+    m.boot(m.drives("a"))
+    m.node.wait_disk("bulk", "Refused", "may be out of date")
+    volume, seen = m.node.volume("data"), len(m.console())
+    m.k("create", "--raw", "/apis/machine.keelson.dev/v1alpha1/nodemachines/node1/reset", "-f", "-", input=json.dumps(
+        {"nodeUID": m.node.get("node", "node1")["metadata"]["uid"], "keepConfiguration": True, "force": True}))
+    m.wait_ready(after=seen)
+    m.node.wait_disk("bulk", "Refused", "or from before a reset")
+    m.follow("Add a mirror", 0)
+    m.shell.run("docs/storage/data-disks.md", "Move a disk, or use it after a reset")
+    m.shell.run("docs/storage/data-disks.md", "2. Use it")
+    m.load_images("busybox")
+    m.node.apply(pods.thing("PersistentVolume", "old", spec={
+        key: volume["spec"][key] for key in ("accessModes", "capacity", "local", "nodeAffinity", "storageClassName")}))
+    m.new_pod("64Mi")
+    m.check_data("first on-a")
+    m.wait_applied()
+    m.protect("b")
+    m.plug("b")
+    m.wait_mirror("Degraded", disk="Current", mirror="Stale")
+    m.check_untouched()
+    m.follow("Erase a disk for the mirror")
+    m.wait_mirror("Synchronized")
+    m.stop()
+    m.check_equal("a", "b")
+    same(m.read_half("b"), ["first", "on-a"])
+
+
+PARTS = {
+    "members": (PLAIN, [a_disk_in_use_gains_a_mirror_at_the_next_boot, the_rebuild_survives_power_cuts,
+                        a_pulled_disk_stops_no_pod_and_catches_up, the_monthly_check_finds_a_read_error,
+                        a_failed_member_is_replaced_by_a_disk_with_data]),
+    "halves": (MIRRORED, [a_new_data_disk_is_mirrored_at_once, one_half_boots_alone_and_the_other_then_waits,
+                          the_owner_chooses_the_old_half_and_the_newer_is_kept, halves_that_were_both_current_and_ran_apart_wait,
+                          the_rescue_page_opens_either_half, the_half_that_was_given_up_is_imported_after_a_reset]),
+}
+
+
+def main() -> int:
+    failed, done = False, set()
+    for name in sys.argv[1:] or PARTS:
+        config, part = PARTS[name]
+        m = Mirrored(f"mirror-{name}", config)
+        try:
+            if not all(steps.attempt(step.__name__.replace("_", " "), step, m) for step in part):  # each builds on the last
+                failed = True
+                print("".join(f"# {line}\n" for line in [line for line in m.console().splitlines() if line.startswith("[")][-40:]))
+            done |= m.shell.done
+        finally:
+            m.down()
+    m.shell.done = done
+    return int(failed or not (sys.argv[1:] or steps.attempt("all commands of the guide were run", m.shell.check_all_run,
+                                                            "tests/boot/mirrors_long.py")))
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,188 @@
+/* Mirrors: what a power cut leaves of a half, and the cases that tests/sim/mirrors.c does not have.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "machine/install/data_disk_choice.h"
+#include "machine/install/mirror_plan.h"
+#include "memory_disk.h"
+
+enum { DISK_MIB = 64, SEEDS = 3 };
+
+static void format(struct memory_disk *d, unsigned sector_bytes, struct data_disk_layout *l)
+{
+    memory_disk_init(d, DISK_MIB, sector_bytes);
+    assert_int_equal(data_disk_layout_begin(&d->io, l, NULL), 0);
+    assert_int_equal(data_disk_layout_finish(&d->io, NULL), 0);
+    memset(d->bytes + MIB, 'f', MIB);
+}
+
+static void a_conversion_keeps_the_file_system_at_any_power_cut(void **state)
+{
+    (void)state;
+    for (unsigned sector = 512; sector <= 4096; sector *= 8)
+        for (uint64_t n = SEEDS, done = false; !done; n++) {
+            struct memory_disk d;
+            struct data_disk_layout l;
+            struct mirror_half half;
+            char id[GPT_GUID_TEXT];
+            format(&d, sector, &l);
+            const struct gpt_partition data = l.partition;
+            const struct data_disk_inspection before = data_disk_layout_inspect(&d.io);
+            d.cut_in = n / SEEDS;
+            done = data_disk_layout_convert(&d.io, &l, 1, NULL) == 0;
+            memory_disk_power_on(&d, n);
+            if (!done && data_disk_layout_read(&d.io, &l))
+                assert_int_equal(data_disk_layout_convert(&d.io, &l, 2, NULL), 0);
+            assert_false(data_disk_layout_read(&d.io, &l)); /* as 0.4.0 reads it */
+            assert_true(data_disk_layout_read_half(&d.io, &l, &half, id));
+            assert_string_equal(id, before.id);
+            assert_true(half.whole && half.partner < 0);
+            assert_int_equal(half.size_bytes, (data.last + 1 - data.first) * sector);
+            assert_int_equal(data_disk_layout_half_data(&d.io, &l).first, data.first);
+            assert_int_equal(l.partition.last, data.last);
+            assert_true(d.bytes[MIB] == 'f' && !memcmp(d.bytes + MIB, d.bytes + MIB + 1, MIB - 1));
+            memory_disk_done(&d);
+        }
+}
+
+static void a_partition_that_has_been_moved_is_not_converted(void **state)
+{
+    struct memory_disk d;
+    struct data_disk_layout l;
+    (void)state;
+    format(&d, 512, &l);
+    l.partition.first *= 2;
+    d.writes = 0;
+    assert_int_equal(data_disk_layout_convert(&d.io, &l, 1, NULL), -E_UNSUPPORTED);
+    assert_int_equal(d.writes, 0);
+    memory_disk_done(&d);
+}
+
+static void a_new_half_never_passes_for_data_at_any_power_cut(void **state)
+{
+    const struct mirror_half source = {.array = {1}, .whole = true, .size_bytes = MIB};
+    (void)state;
+    for (unsigned sector = 512; sector <= 4096; sector *= 8)
+        for (uint64_t n = SEEDS, done = false; !done; n++) {
+            struct memory_disk d;
+            struct data_disk_layout l;
+            struct mirror_half half;
+            char id[GPT_GUID_TEXT];
+            memory_disk_init(&d, DISK_MIB, sector);
+            assert_int_equal(data_disk_layout_begin(&d.io, &l, NULL), 0);
+            d.cut_in = n / SEEDS;
+            done = data_disk_layout_make_half(&d.io, &l, &source, MIRROR_NUMBERS - 1, NULL) == 0;
+            memory_disk_power_on(&d, n);
+            if (data_disk_layout_read_half(&d.io, &l, &half, id)) {
+                assert_true(!half.whole && half.number == MIRROR_NUMBERS - 1);
+            } else {
+                assert_false(done);
+                assert_int_equal(data_disk_layout_inspect(&d.io).content, DATA_DISK_UNFINISHED);
+            }
+            memory_disk_done(&d);
+        }
+}
+
+static void a_damaged_superblock_is_no_half_and_no_blank_disk(void **state)
+{
+    struct memory_disk d;
+    struct data_disk_layout l;
+    (void)state;
+    format(&d, 512, &l);
+    assert_int_equal(data_disk_layout_convert(&d.io, &l, 1, NULL), 0);
+    for (size_t at = 0; at < 258; at++) {
+        struct mirror_half half;
+        d.bytes[MIRROR_SUPERBLOCK_AT + at] ^= 0x10;
+        assert_false(mirror_half_read(&d.io, &half));
+        d.bytes[MIRROR_SUPERBLOCK_AT + at] ^= 0x10;
+    }
+    memset(d.bytes + MIRROR_SUPERBLOCK_AT, 0, 512);
+    assert_int_equal(data_disk_layout_inspect(&d.io).content, DATA_DISK_FOREIGN);
+    memory_disk_done(&d);
+}
+
+static void no_half_and_no_copy_from_before_is_mounted_as_a_plain_disk(void **state)
+{
+    const struct data_disk_candidate disk = {.path = "", .model = "", .serial = "", .wwid = ""};
+    struct data_disk_inspection found = {.content = DATA_DISK_FORMATTED, .id = "id"};
+    struct data_disk_request r = {
+        .name = "", .machine_id = "", .wipe = "", .import = "", .bound_id = "id", .former_id = ""};
+    (void)state;
+    assert_int_equal(data_disk_decide(&disk, &found, false, &r).action, DATA_DISK_MOUNT);
+    r.mirrored = true;
+    assert_int_equal(data_disk_decide(&disk, &found, false, &r).action, DATA_DISK_REFUSE);
+    r.mirrored = false;
+    r.import = "id";
+    found.content = DATA_DISK_HALF;
+    assert_int_equal(data_disk_decide(&disk, &found, false, &r).action, DATA_DISK_REFUSE);
+}
+
+static const struct json selector;
+static const struct mirror_record no_record,
+    both = {{{"a", "A", &selector, 0, MIRROR_CURRENT}, {"b", "B", &selector, 1, MIRROR_CURRENT}},
+            1};
+static const struct mirror_half half_a = {
+    .id = "a", .number = 0, .partner = 1, .whole = true, .events = 9, .time_s = 100};
+static const struct mirror_half half_b = {
+    .id = "b", .number = 1, .partner = 0, .whole = true, .events = 9, .time_s = 100};
+
+static void an_old_image_or_a_copy_of_a_half_is_not_assembled(void **state)
+{
+    struct mirror_half old = half_b;
+    struct mirror_disk disks[] = {{"A", &selector, &half_a, false, false},
+                                  {"B", &selector, &old, false, false}};
+    (void)state;
+    assert_non_null(mirror_plan_start(&both, disks, 2, false, true).other);
+    old.time_s--;
+    assert_int_equal(mirror_plan_start(&both, disks, 2, false, true).step, MIRROR_STEP_ASK);
+    old.events -= 2;
+    assert_int_equal(mirror_plan_start(&both, disks, 2, false, true).step, MIRROR_STEP_ASK);
+    old = half_b;
+    disks[1].serial = "COPY";
+    const struct mirror_plan p = mirror_plan_start(&both, disks, 2, false, true);
+    assert_true(p.source == disks && !p.other && p.lost == &both.members[1]);
+    assert_int_equal(mirror_plan_start(&both, disks + 1, 1, false, true).step, MIRROR_STEP_ASK);
+}
+
+static void a_half_that_is_alone_needs_the_record_or_the_owner(void **state)
+{
+    const struct mirror_disk disk = {"A", &selector, &half_a, false, false};
+    (void)state;
+    assert_int_equal(mirror_plan_start(&both, &disk, 1, false, false).step, MIRROR_STEP_WAIT);
+    struct mirror_plan p = mirror_plan_start(&both, &disk, 1, false, true);
+    assert_true(p.source && !p.may_be_old && p.record.members[1].state == MIRROR_OUT);
+    const struct mirror_record unrecorded = p.record; /* the other has been rebuilt since */
+    assert_non_null(mirror_plan_start(&unrecorded, &disk, 1, false, true).lost);
+    assert_int_equal(mirror_plan_start(&no_record, &disk, 1, false, true).step, MIRROR_STEP_ASK);
+    p = mirror_plan_start(&no_record, &disk, 1, true, true);
+    assert_true(p.source && p.may_be_old);
+}
+
+static void a_write_protected_half_is_left_out(void **state)
+{
+    const struct mirror_disk disks[] = {{"A", &selector, &half_a, true, false},
+                                        {"B", &selector, &half_b, false, false}};
+    (void)state;
+    const struct mirror_plan p = mirror_plan_start(&both, disks, 2, false, true);
+    assert_true(p.source == disks + 1 && !p.other && p.lost == both.members);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_conversion_keeps_the_file_system_at_any_power_cut),
+        cmocka_unit_test(a_partition_that_has_been_moved_is_not_converted),
+        cmocka_unit_test(a_new_half_never_passes_for_data_at_any_power_cut),
+        cmocka_unit_test(a_damaged_superblock_is_no_half_and_no_blank_disk),
+        cmocka_unit_test(no_half_and_no_copy_from_before_is_mounted_as_a_plain_disk),
+        cmocka_unit_test(an_old_image_or_a_copy_of_a_half_is_not_assembled),
+        cmocka_unit_test(a_half_that_is_alone_needs_the_record_or_the_owner),
+        cmocka_unit_test(a_write_protected_half_is_left_out),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
