@@ -41,20 +41,26 @@ int md_add(const char *array, const char *member, struct err *err)
     return rc < 0 ? err_wrap(err, rc, "cannot add %s", member) : 0;
 }
 
-int md_assemble(const char *array, const char *member, const char *second, struct err *err)
+int md_create(const char *array, int *ret_fd, struct err *err)
 {
     mdu_array_info_t version = {.major_version = 1, .minor_version = 2};
     const char *name = strrchr(array, '/') + 1;
     CLEANUP_FD const int fd = open("/sys/module/md_mod/parameters/new_array", O_WRONLY | O_CLOEXEC);
     if (fd < 0 || (write(fd, name, strlen(name)) < 0 && errno != EEXIST))
         return err_set_errno(err, "cannot create %s", array);
-    CLEANUP_FD const int keeps_it = open(array, O_RDONLY | O_CLOEXEC);
-    if (keeps_it < 0)
+    const int array_fd = open(array, O_RDONLY | O_CLOEXEC);
+    if (array_fd < 0)
         return err_set(err, E_BUSY, "%s is still being removed", array);
-    int rc = request(array, SET_ARRAY_INFO, (uintptr_t)&version, err);
-    if (rc < 0 || (rc = md_add(array, member, err)) < 0 ||
-        (second && (rc = md_add(array, second, err)) < 0))
-        return rc;
+    const int rc = request(array, SET_ARRAY_INFO, (uintptr_t)&version, err);
+    if (rc < 0)
+        close(array_fd);
+    else
+        *ret_fd = array_fd;
+    return rc;
+}
+
+int md_run(const char *array, struct err *err)
+{
     return request(array, RUN_ARRAY, 0, err);
 }
 

@@ -14,12 +14,13 @@ struct md_member {
 
 /* In all of these, `array` is a path like /dev/md_NAME, and `member` that of a partition. */
 
-/* Creates the device, and starts it from one member or two. After a failure, stop it. */
-int md_assemble(const char *array, const char *member, const char *second,
-                struct err *err) MUST_CHECK;
+/* Creates the device without members. It lasts while *ret_fd is open, or it has one. */
+int md_create(const char *array, int *ret_fd, struct err *err) MUST_CHECK;
+/* Starts it from the members that have been added. Nothing is written to them before. */
+int md_run(const char *array, struct err *err) MUST_CHECK;
 /* 0 also if it does not exist. -E_BUSY: it is open. */
 int md_stop(const char *array, struct err *err) MUST_CHECK;
-/* The kernel then rebuilds it: from the bitmap if its superblock allows that. */
+/* If the array runs, the kernel then rebuilds it. */
 int md_add(const char *array, const char *member, struct err *err) MUST_CHECK;
 /* Fails it first. Never call it for the last member in sync: the array would refuse all writes. */
 int md_remove(const char *array, dev_t member, struct err *err) MUST_CHECK;

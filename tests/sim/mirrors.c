@@ -4,11 +4,13 @@
  *   build/sim/mirrors [seed=1] [seeds=20000] [trace=1]
  *
  * Disks are pulled, fail, return and are replaced, and are taken to other machines, which import
- * and write them. Power can fail at any write to a disk or to a record. These must hold:
+ * and write them. They appear late, and are set back to older images. The record is lost, or set
+ * back. Power can fail at any write to a disk or to a record. These must hold:
  *
  *  1. Halves that the kernel holds to be equal are equal.
- *  2. The node mounts all that it has acknowledged, unless its owner has chosen a half, or it has
- *     lost power before it could record a failure.
+ *  2. The node mounts all that it has acknowledged, unless its owner has chosen a half, or neither
+ *     the record nor the half's partner shows that it is old. Without a record, no half that has
+ * had a partner is mounted on its own word. The order in which members appear decides nothing.
  *  3. No acknowledged write is overwritten without the owner's order.
  *  4. With working disks and the owner's answers, the mirror becomes whole again.
  *
@@ -28,9 +30,7 @@ struct disk {
     int chunks[CHUNKS];
     int tip;         /* its last acknowledged write */
     unsigned bitmap; /* of chunks */
-    int64_t events_cleared;
-    int rebuilt; /* chunks, as its superblock says */
-    bool from_bitmap;
+    int rebuilt;     /* chunks, as its superblock says */
 };
 
 struct machine {
@@ -41,19 +41,24 @@ struct machine {
 static struct world {
     uint64_t seed, random;
     struct disk disks[DISKS];
+    struct disk image; /* of the disk `imaged` */
+    int imaged;
     struct machine home, elsewhere, *machine;
+    struct mirror_record old_record; /* of home */
     int parents[WRITES_MAX], writes, ids;
     int acknowledged; /* at home */
     bool unrecorded;  /* a write has missed a member that the record calls current */
+    bool rolled_back; /* a disk or the record has been set back */
+    bool disguised;   /* and a half has then run elsewhere, which makes it look recent */
     int cut_in;
     int64_t clock_s;
     struct array {
         bool running, dirty, may_count_down;
+        unsigned unequal; /* chunks that are still to be copied after a power cut */
         enum mirror_state states[DISKS];
         int rebuilt;
-        bool from_bitmap;
         unsigned bitmap;
-        int64_t events, events_cleared;
+        int64_t events;
     } md;
 } w;
 
@@ -122,8 +127,6 @@ static void write_superblocks(bool counts_down)
 {
     w.md.events += counts_down ? -1 : 1;
     w.md.may_count_down = false;
-    if (w.md.events_cleared > w.md.events)
-        w.md.events_cleared = w.md.events;
     w.clock_s += below(2);
     for (int k = 0, first = below(DISKS); k < DISKS; k++) {
         const int i = (first + k) % DISKS;
@@ -139,22 +142,22 @@ static void write_superblocks(bool counts_down)
             if (w.md.states[other] != MIRROR_OUT && number >= d->half.unused_number)
                 d->half.unused_number = number + 1;
         }
+        d->half.dirty = w.md.dirty || w.md.unequal;
         d->half.events = w.md.events;
         d->half.time_s = w.clock_s;
         d->half.whole = w.md.states[i] == MIRROR_CURRENT;
         d->rebuilt = w.md.rebuilt;
-        d->from_bitmap = w.md.from_bitmap;
         d->bitmap = w.md.bitmap;
-        d->events_cleared = w.md.events_cleared;
     }
 }
 
 static void require_equal(void)
 {
     const int one = find(MIRROR_CURRENT, NONE), other = find(MIRROR_CURRENT, one);
-    require(other == NONE ||
-                !memcmp(w.disks[one].chunks, w.disks[other].chunks, sizeof(int[CHUNKS])),
-            "halves in sync differ");
+    for (int chunk = 0; other != NONE && chunk < CHUNKS; chunk++)
+        require(w.disks[one].chunks[chunk] == w.disks[other].chunks[chunk] ||
+                    (w.md.unequal >> chunk & 1),
+                "halves in sync differ");
 }
 
 static void copy(int from, int to, int chunk)
@@ -163,24 +166,21 @@ static void copy(int from, int to, int chunk)
     w.disks[to].chunks[chunk] = w.disks[from].chunks[chunk];
 }
 
+/* With one whole half, raid1_run declares the array clean, and nothing is compared. */
 static void md_assemble(int source, int other)
 {
     const struct disk *s = &w.disks[source];
-    w.md = (struct array){.running = true,
-                          .bitmap = s->bitmap,
-                          .events = s->half.events,
-                          .events_cleared = s->events_cleared};
+    w.md = (struct array){.running = true, .bitmap = s->bitmap, .events = s->half.events};
     w.md.states[source] = MIRROR_CURRENT;
     if (other == NONE)
         return;
     const struct disk *o = &w.disks[other];
     w.md.states[other] = o->half.whole ? MIRROR_CURRENT : MIRROR_REBUILDING;
     w.md.rebuilt = o->rebuilt;
-    w.md.from_bitmap = o->from_bitmap;
-    w.md.events = o->half.events > w.md.events ? o->half.events : w.md.events;
-    for (int chunk = 0; chunk < CHUNKS; chunk++)
-        if (s->bitmap >> chunk & 1)
-            copy(source, other, chunk);
+    const struct disk *freshest = o->half.events > s->half.events ? o : s;
+    w.md.events = freshest->half.events;
+    if (o->half.whole && freshest->half.dirty)
+        w.md.unequal = s->bitmap;
     require_equal();
 }
 
@@ -190,8 +190,9 @@ static void md_write(void)
     w.parents[write] = w.disks[find(MIRROR_CURRENT, NONE)].tip;
     TRACE("write %d to chunk %d\n", write, chunk);
     if (!w.md.dirty) {
+        w.md.dirty = true;
         write_superblocks(false);
-        w.md.dirty = w.md.may_count_down = true;
+        w.md.may_count_down = true;
     }
     w.md.bitmap |= 1u << chunk;
     for (int k = 0; k < 2 * DISKS; k++) {
@@ -207,8 +208,6 @@ static void md_write(void)
     for (int i = 0; i < DISKS; i++)
         if (w.md.states[i] == MIRROR_CURRENT)
             w.disks[i].tip = write;
-    if (is_whole())
-        w.md.events_cleared = w.md.events;
     if (w.machine != &w.home)
         return;
     w.acknowledged = write;
@@ -218,13 +217,18 @@ static void md_write(void)
             m->state == MIRROR_CURRENT && w.md.states[index_of(m->serial)] != MIRROR_CURRENT;
 }
 
-/* One chunk of a rebuild, or else marking the array clean. */
+/* One chunk of a resynchronization or a rebuild, or else marking the array clean. */
 static void md_work(void)
 {
     const int source = find(MIRROR_CURRENT, NONE), target = find(MIRROR_REBUILDING, NONE);
-    if (target != NONE && w.md.rebuilt < CHUNKS) {
-        if (!w.md.from_bitmap || (w.md.bitmap >> w.md.rebuilt & 1))
-            copy(source, target, w.md.rebuilt);
+    if (w.md.unequal) {
+        const int chunk = __builtin_ctz(w.md.unequal), other = find(MIRROR_CURRENT, source);
+        if (other != NONE)
+            copy(source, other, chunk);
+        w.md.unequal &= ~(1u << chunk);
+        write_superblocks(false);
+    } else if (target != NONE && w.md.rebuilt < CHUNKS) {
+        copy(source, target, w.md.rebuilt);
         w.md.rebuilt++;
         if (below(2))
             write_superblocks(false);
@@ -236,9 +240,10 @@ static void md_work(void)
         write_superblocks(false);
     } else {
         w.md.bitmap = is_whole() ? 0 : w.md.bitmap;
-        if (w.md.dirty)
-            write_superblocks(w.md.may_count_down && is_whole());
+        const bool was_dirty = w.md.dirty;
         w.md.dirty = false;
+        if (was_dirty)
+            write_superblocks(w.md.may_count_down && is_whole());
     }
 }
 
@@ -254,12 +259,11 @@ static void md_fail(int i, enum mirror_state state)
 static void md_add(int i)
 {
     struct disk *d = &w.disks[i];
-    w.md.from_bitmap = (d->half.whole || d->from_bitmap) && d->half.events >= w.md.events_cleared;
+    require(!d->half.whole && d->half.partner == NONE, "md could rebuild it from the bitmap");
     w.md.rebuilt = 0;
     w.md.states[i] = MIRROR_FAILED; /* in the array, and without a role */
     write_superblocks(false);
     before_write();
-    d->half.whole = d->from_bitmap = false;
     d->half.events = w.md.events;
     d->half.partner = w.disks[find(MIRROR_CURRENT, NONE)].half.number;
     w.md.states[i] = MIRROR_REBUILDING;
@@ -298,18 +302,41 @@ static bool is_newer_half_listed(int source)
     return listed;
 }
 
-static void start(int chosen)
+/* late: a disk that has not appeared yet; or NONE, and the node has waited. */
+static struct mirror_plan plan_start(struct mirror_disk disks[DISKS], int chosen, int late)
 {
-    struct mirror_disk disks[DISKS];
     size_t count = 0;
     for (int k = 0, first = below(DISKS); k < DISKS; k++) {
         const int i = (first + k) % DISKS;
-        if (w.disks[i].attached && w.disks[i].is_half)
+        if (w.disks[i].attached && w.disks[i].is_half && i != late)
             disks[count++] = describe(i, i == chosen);
     }
+    return mirror_plan_start(&w.machine->record, disks, count, late == NONE);
+}
+
+static bool has_witness(int source)
+{
+    bool found = false;
+    for (const struct disk *d = w.disks; d < w.disks + DISKS; d++)
+        found |= d->attached && d->is_half && d->half.partner == w.disks[source].half.number;
+    return found;
+}
+
+static bool is_expected(int i)
+{
+    if (i == NONE)
+        return false;
+    const struct mirror_disk disk = describe(i, false);
+    return !mirror_record_exists(&w.machine->record) ||
+           mirror_record_find(&w.machine->record, &disk);
+}
+
+static void start(int chosen, int late)
+{
+    struct mirror_disk all[DISKS], early[DISKS];
     const bool at_home = w.machine == &w.home;
-    const struct mirror_plan p =
-        mirror_plan_start(&w.machine->record, disks, count, !at_home, true);
+    const struct mirror_plan patient = plan_start(all, chosen, NONE);
+    const struct mirror_plan p = late == NONE ? patient : plan_start(early, chosen, late);
     steps_taken[p.step]++;
     if (p.step != MIRROR_STEP_ASSEMBLE)
         return;
@@ -317,10 +344,19 @@ static void start(int chosen)
               other = p.other ? index_of(p.other->serial) : NONE;
     TRACE("assemble %s %s\n", serials[source], p.other ? serials[other] : "");
     const bool is_old = at_home && !includes(w.disks[source].tip, w.acknowledged);
-    require(!is_old || source == chosen || (w.unrecorded && !is_newer_half_listed(source)),
+    const bool knows = mirror_record_exists(&w.home.record) && !w.unrecorded && !w.rolled_back;
+    require(!is_old || source == chosen || (!knows && !is_newer_half_listed(source)),
             "an old half is mounted");
-    if (other == NONE)
+    require(source == chosen || w.rolled_back || !is_expected(late) ||
+                (patient.source &&
+                 w.disks[index_of(patient.source->serial)].tip == w.disks[source].tip),
+            "the half that appears first is mounted");
+    require(source == chosen || mirror_record_exists(&w.machine->record) ||
+                w.disks[source].half.unused_number == 1 || has_witness(source),
+            "a half vouches for itself");
+    if (!p.same_record)
         store(p.record);
+    w.disguised |= w.rolled_back && !at_home;
     if (is_old)
         w.acknowledged = w.disks[source].tip;
     md_assemble(source, other);
@@ -345,7 +381,7 @@ static void change(struct mirror_plan p, int spare, bool ordered)
     struct mirror_member *member = &p.record.members[!p.kept];
     const int leaving = member->id ? index_of(member->serial) : NONE;
     if (p.step != MIRROR_STEP_REMOVE)
-        require(ordered || !w.disks[spare].half.whole ||
+        require(ordered || w.disguised || !w.disks[spare].half.whole ||
                     includes(w.disks[source].tip, w.disks[spare].tip),
                 "a half with writes of its own is overwritten");
     if (p.step == MIRROR_STEP_ADD)
@@ -409,14 +445,48 @@ static void move_disks(void)
     TRACE("now %s\n", w.machine == &w.home ? "at home" : "elsewhere");
 }
 
+/* Nothing shows what an image lacks if no superblock has been written since it was taken. */
+static bool may_set_back(void)
+{
+    for (const struct disk *d = w.disks; d < w.disks + DISKS; d++)
+        if (w.image.half.dirty && w.image.half.time_s == d->half.time_s)
+            return false;
+    return w.image.half.whole && w.md.states[w.imaged] == MIRROR_OUT;
+}
+
+/* As a hypervisor's snapshots do, or a restore of the node. */
+static void turn_back(int i)
+{
+    const int kind = below(6);
+    if (kind < 2 && i != NONE) {
+        TRACE("an image of %s is taken\n", serials[i]);
+        w.imaged = i;
+        w.image = w.disks[i];
+        w.clock_s++;
+    } else if (kind == 2) {
+        TRACE("the record is saved\n");
+        w.old_record = w.home.record;
+    } else if (kind == 3 && may_set_back()) {
+        TRACE("%s is set back\n", serials[w.imaged]);
+        w.disks[w.imaged] = w.image;
+        w.rolled_back = true;
+    } else if (kind > 3 && !w.md.running) {
+        TRACE("the record is %s\n", kind == 4 ? "lost" : "set back");
+        w.home.record = kind == 4 ? (struct mirror_record){0} : w.old_record;
+        w.rolled_back |= kind == 5;
+    }
+}
+
 static void move(void)
 {
     const int i = below(4) ? w.machine->selected[0] +
                                  below(2) * (w.machine->selected[1] - w.machine->selected[0])
                            : below(DISKS);
-    const int kind = below(40);
+    const int kind = below(w.seed % 2 ? 44 : 40);
     w.cut_in = below(8) ? 0 : 1 + below(6);
-    if (kind < 4 && i != NONE && (!w.disks[i].attached || kind < 2)) {
+    if (kind >= 40) {
+        turn_back(i);
+    } else if (kind < 4 && i != NONE && (!w.disks[i].attached || kind < 2)) {
         w.disks[i].attached ^= true;
         TRACE("%s is %s\n", serials[i], w.disks[i].attached ? "attached" : "pulled");
         if (!w.disks[i].attached)
@@ -432,7 +502,7 @@ static void move(void)
     } else if (!w.md.running && kind < 12) {
         move_disks();
     } else if (!w.md.running) {
-        start(below(6) ? NONE : i);
+        start(below(6) ? NONE : i, below(2) ? NONE : below(DISKS));
     } else if (kind < 8) {
         longjmp(power, 1);
     } else if (kind < 16) {
@@ -463,7 +533,7 @@ static void recover(void)
     }
     w.home.selected[0] = whole;
     w.home.selected[1] = (whole + 1) % DISKS;
-    start(whole);
+    start(whole, NONE);
     require(w.md.running, "no half is mounted on the owner's order");
     for (int round = 0; round < 4 * CHUNKS + 8; round++) {
         poll_array(true);
@@ -491,7 +561,7 @@ static void walk(uint64_t seed)
     w.disks[0].half = (struct mirror_half){
         .id = "0", .partner = NONE, .unused_number = 1, .whole = true, .events = 1};
     moves = 0;
-    start(NONE);
+    start(NONE, NONE);
     if (setjmp(power))
         power_off();
     while (moves++ < MOVES)
@@ -516,9 +586,8 @@ int main(int argc, char **argv)
         selectors[i] = (struct json){.type = JSON_INT, .i64 = i};
     for (unsigned long i = 0; i < seeds; i++)
         walk(seed + i);
-    printf("%lu paths: %lu times assembled, %lu asked, %lu removed, %lu rejoined, %lu added\n",
-           seeds, steps_taken[MIRROR_STEP_ASSEMBLE], steps_taken[MIRROR_STEP_ASK],
-           steps_taken[MIRROR_STEP_REMOVE], steps_taken[MIRROR_STEP_REJOIN],
-           steps_taken[MIRROR_STEP_ADD]);
+    printf("%lu paths: %lu times assembled, %lu asked, %lu removed, %lu added\n", seeds,
+           steps_taken[MIRROR_STEP_ASSEMBLE], steps_taken[MIRROR_STEP_ASK],
+           steps_taken[MIRROR_STEP_REMOVE], steps_taken[MIRROR_STEP_ADD]);
     return 0;
 }

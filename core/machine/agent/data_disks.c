@@ -292,13 +292,18 @@ static struct json *all_failed(struct data_disks *d, struct arena *a, const char
     return disks;
 }
 
-/* The appliance reads all disks while one is not found, and hears of a new one by hotplug. */
+/* The appliance reads all disks while one is not found, and hears of a new one by hotplug. Only a
+ * poll records that a mirror has lost a member. */
 static int64_t max_poll_ms(const struct data_disks *d)
 {
-    for (const struct json *disk = json_first(d->published); disk; disk = disk->next)
+    int64_t ms = POLL_MAX_MS;
+    for (const struct json *disk = json_first(d->published); disk; disk = disk->next) {
+        if (has_phase(disk, "Ready") && json_path(disk, "mirror.members"))
+            return POLL_MAX_MS;
         if (d->options->appliance && (has_phase(disk, "Missing") || has_phase(disk, "Refused")))
-            return SCAN_MAX_MS;
-    return POLL_MAX_MS;
+            ms = SCAN_MAX_MS;
+    }
+    return ms;
 }
 
 static void polled(void *ctx, const struct operation_result *r)

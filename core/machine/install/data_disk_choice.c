@@ -93,6 +93,8 @@ void data_disk_wipe_code(const struct data_disk_candidate *d,
     sha256_init(&h);
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
         sha256_update(&h, texts[i], strlen(texts[i]) + 1);
+    if (r->key)
+        sha256_update(&h, r->key, strlen(r->key));
     sha256_update(&h, numbers, sizeof numbers);
     sha256_update(&h, found->digest, sizeof found->digest);
     sha256_final(&h, digest);
@@ -144,12 +146,16 @@ struct data_disk_decision data_disk_decide(const struct data_disk_candidate *dis
     const bool formatted = found->content == DATA_DISK_FORMATTED, own = is_own(found->id, r);
     if (!is_usable(disk, found, formatted && own, &d.refusal))
         return d;
-    if (!in_use && !disk->read_only)
+    if (!in_use && !disk->read_only && !r->existing)
         data_disk_wipe_code(disk, found, r, d.wipe_code);
     if (d.wipe_code[0] && cstr_eq(r->wipe, d.wipe_code))
         d.action = DATA_DISK_FORMAT;
     else if (formatted && ((own && !r->mirrored) || cstr_eq(r->import, found->id)))
         d.action = DATA_DISK_MOUNT; /* containers may still have it mounted */
+    else if (r->existing)
+        err_set(&d.refusal, E_EXISTS,
+                "%s " DATA_DISK_HOLDS_EXISTING ". Select another disk, or remove that entry",
+                disk->path, r->existing);
     else if (in_use)
         err_set(&d.refusal, E_BUSY, "%s is in use. Stop what uses it, or select another disk",
                 disk->path);

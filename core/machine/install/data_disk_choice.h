@@ -20,6 +20,8 @@
 #include "machine/config/disk_selector.h"
 #include "machine/install/data_disk_layout.h"
 
+#define DATA_DISK_HOLDS_EXISTING "holds the existing disk \"%s\""
+
 enum { DATA_DISK_WIPE_CODE_BYTES = sizeof "0123-4567-89ab-cdef" };
 
 struct data_disk_candidate {
@@ -34,10 +36,12 @@ struct data_disk_candidate {
 struct data_disk_request {
     const char *name, *machine_id;
     struct disk_selector selector;
+    const char *key;           /* that is to quote the code; NULL: `wipe` */
     const char *wipe, *import; /* or "" */
     const char *bound_id;      /* "": the name is not bound */
     const char *bound_serial;  /* of the disk, when it was bound */
     const char *former_id;     /* "": it has none, or has been bound */
+    const char *existing;      /* an existing disk that the chosen disk holds; or NULL */
     bool selector_changed;     /* since it was bound */
     bool mirrored;             /* the bound disk has become a mirror */
     int64_t formats;           /* under this name, ever */

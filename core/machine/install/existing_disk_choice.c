@@ -11,7 +11,7 @@ static bool have_same(const struct json *one, const struct json *other, const ch
     return cstr_eq(key, "uuid") ? str_eq_nocase(a, b) : str_eq(a, b);
 }
 
-static bool selects(const struct json *entry, const struct json *found)
+bool existing_disk_selects(const struct json *entry, const struct json *found)
 {
     for (size_t i = 0; i < KEY_COUNT; i++)
         if (!json_absent(json_get(entry, keys[i])) && !have_same(entry, found, keys[i]))
@@ -43,7 +43,7 @@ const struct json *existing_disk_choose(const struct json *contents, const struc
     const bool bound = existing_disk_is_bound(entry, binding);
     const struct json *chosen = NULL, *other = NULL;
     for (const struct json *found = json_first(contents); found; found = found->next) {
-        if (!selects(entry, found))
+        if (!existing_disk_selects(entry, found))
             continue;
         const char *device = json_path_cstr(found, "device");
         if (bound && !(have_same(binding, found, "uuid") && have_same(binding, found, "serial"))) {

@@ -11,6 +11,7 @@
 #include "lib/codec/json.h"
 
 /* found: an element of a NodeMachine's status.diskContents. */
+bool existing_disk_selects(const struct json *entry, const struct json *found);
 struct json *existing_disk_binding(struct arena *a, const struct json *entry,
                                    const struct json *found);
 /* binding may be NULL. */

@@ -66,6 +66,7 @@ bool mirror_half_read(const struct gpt_disk *disk, struct mirror_half *ret_half)
     struct mirror_half h = {.number = (int)number,
                             .partner = -1,
                             .unused_number = (int)numbers,
+                            .dirty = le_get(sb + AT_RESYNC_OFFSET, 8) != UINT64_MAX,
                             .events = (int64_t)(le_get(sb + AT_EVENTS, 8) & INT64_MAX / 2),
                             .time_s = (int64_t)le_get(sb + AT_UPDATED, 5),
                             .size_bytes = le_get(sb + AT_SIZE, 8) * UNIT,

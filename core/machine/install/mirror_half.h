@@ -28,6 +28,7 @@ struct mirror_half {
     int partner;             /* the number of the other half, if they last ran together; or -1 */
     int unused_number;       /* above those of all halves that it has ever run with */
     bool whole;              /* it is not a rebuild's unfinished target */
+    bool dirty;              /* writes were in flight, or the halves were not yet equal again */
     int64_t events, time_s;  /* the count and the time of the superblock's last update */
     uint64_t size_bytes;     /* of the array */
     uint64_t created;        /* the same on both halves */

@@ -35,10 +35,24 @@ static bool lists(const struct mirror_half *one, const struct mirror_half *other
 }
 
 /* The count also falls, so an older image of a half can have the same one. */
-static bool in_step(const struct mirror_half *a, const struct mirror_half *b)
+static bool are_equal(const struct mirror_half *a, const struct mirror_half *b)
 {
-    return lists(a, b) && lists(b, a) &&
-           (a->events == b->events ? a->time_s == b->time_s : llabs(a->events - b->events) == 1);
+    return lists(a, b) && lists(b, a) && a->events == b->events && a->time_s == b->time_s;
+}
+
+/* A power cut between the two writes of an update leaves them one apart, and both have all data.
+ * So does an older image of one half, which lacks some. */
+static bool is_as_new(const struct mirror_half *half, const struct mirror_half *other)
+{
+    return are_equal(half, other) ||
+           (lists(half, other) && lists(other, half) && llabs(half->events - other->events) == 1 &&
+            half->time_s >= other->time_s);
+}
+
+/* Otherwise a third half has taken the place of b, on any machine. */
+static bool is_latest_pair(const struct mirror_half *a, const struct mirror_half *b)
+{
+    return a->unused_number == (a->number > b->number ? a->number : b->number) + 1;
 }
 
 /* Whether `other` may have data that `half` lacks. */
@@ -49,33 +63,45 @@ static bool contradicts(const struct mirror_record *r, const struct mirror_disk 
     if (other == half || !other->whole)
         return false;
     if (!is_trusted(r, disk))
-        return lists(half, other) && !lists(other, half);
+        return lists(half, other) && (!lists(other, half) || other->time_s > half->time_s);
     if (!lists(half, other))
         return !lists(other, half) || other->events > half->events + 1;
-    return !in_step(half, other) || (!mirror_record_exists(r) && other->events > half->events);
+    return !is_as_new(half, other);
+}
+
+static bool has_had_partner(const struct mirror_half *half)
+{
+    return half->unused_number > 1;
 }
 
 static bool may_mount(const struct mirror_record *r, const struct mirror_disk *disks, size_t count,
-                      const struct mirror_disk *disk, bool imported)
+                      const struct mirror_disk *disk)
 {
-    bool vouched = mirror_record_exists(r) || imported || disk->half->partner < 0;
+    const struct mirror_half *half = disk->half;
+    bool vouched = mirror_record_exists(r) || !has_had_partner(half);
     for (const struct mirror_disk *other = disks; other < disks + count; other++) {
-        if (contradicts(r, other, disk->half))
+        if (contradicts(r, other, half))
             return false;
-        vouched |= lists(disk->half, other->half);
+        vouched |= lists(other->half, half) && is_latest_pair(half, other->half);
     }
     return vouched && is_trusted(r, disk);
 }
 
-/* A half that has left and come back may still have the superblock with which it left. */
+/* After a power cut, md makes two whole halves equal again, but not what it has rebuilt. */
 static bool runs_with(const struct mirror_record *r, const struct mirror_disk *source,
                       const struct mirror_disk *other)
 {
-    if (other->read_only || !in_step(source->half, other->half))
+    if (other->read_only || !are_equal(source->half, other->half))
         return false;
-    if (other->half->whole)
-        return is_recorded_as(r, other, MIRROR_CURRENT);
-    return is_recorded_as(r, other, MIRROR_REBUILDING) && other->half->events > r->events + 1;
+    if (!other->half->whole)
+        return !source->half->dirty && is_recorded_as(r, other, MIRROR_REBUILDING);
+    return mirror_record_exists(r) ? is_trusted(r, other) : other->selector != NULL;
+}
+
+static void note_parting(struct mirror_record *r, const struct mirror_half *remaining)
+{
+    r->events = remaining ? remaining->events : 0;
+    r->time_s = remaining ? remaining->time_s : 0;
 }
 
 static struct mirror_member member_of(const struct mirror_disk *disk, enum mirror_state state)
@@ -95,19 +121,22 @@ static struct mirror_plan assemble(const struct mirror_record *r, const struct m
     for (const struct mirror_disk *other = disks; other < disks + count; other++)
         if (lists(source->half, other->half) && (!own || mirror_record_find(r, other)))
             partner = other;
-    if (!partner && source->half->partner >= 0 && !settled)
+    const bool is_known_alone = own && member->state == MIRROR_OUT && source->half->partner < 0;
+    if (!(own && partner) && !is_known_alone && has_had_partner(source->half) && !settled)
         return (struct mirror_plan){.step = MIRROR_STEP_WAIT};
-    if (partner && runs_with(r, source, partner)) {
-        p.other = partner;
-        return p;
-    }
-    p.may_be_old = !own && !partner && source->half->partner >= 0;
     if (!own)
         p.record.members[0] = member_of(source, MIRROR_CURRENT);
-    if (!own && partner && in_step(source->half, partner->half))
+    if (partner && runs_with(r, source, partner)) {
+        if (!own)
+            *member = member_of(partner, MIRROR_CURRENT);
+        p.other = partner;
+        p.same_record = own;
+        return p;
+    }
+    if (!own && partner && is_as_new(source->half, partner->half))
         *member = member_of(partner, MIRROR_OUT);
-    if (!own || source->half->partner >= 0 || member->state != MIRROR_OUT)
-        p.record.events = source->half->events;
+    if (!is_known_alone)
+        note_parting(&p.record, source->half->partner >= 0 ? source->half : NULL);
     const bool was_in_use = member->state == MIRROR_REBUILDING ||
                             (member->id && source->half->partner == member->number);
     if (member->state == MIRROR_CURRENT || (was_in_use && !partner))
@@ -117,14 +146,14 @@ static struct mirror_plan assemble(const struct mirror_record *r, const struct m
 }
 
 struct mirror_plan mirror_plan_start(const struct mirror_record *r, const struct mirror_disk *disks,
-                                     size_t count, bool imported, bool settled)
+                                     size_t count, bool settled)
 {
     static const struct mirror_record forgotten;
     const struct mirror_disk *source = NULL, *chosen = NULL;
     for (const struct mirror_disk *d = disks; d < disks + count; d++) {
         if (!d->selector || !d->half->whole)
             continue;
-        if (may_mount(r, disks, count, d, imported) && (!source || source->read_only))
+        if (may_mount(r, disks, count, d) && (!source || source->read_only))
             source = d;
         chosen = d->chosen ? d : chosen;
     }
@@ -149,7 +178,7 @@ static bool follow(const struct mirror_record *r, const struct mirror_array *arr
             array->states[i] > MIRROR_CURRENT ? MIRROR_OUT : array->states[i];
         if (state == MIRROR_OUT && m->state != MIRROR_OUT) {
             p->lost = &r->members[i];
-            p->record.events = array->source ? array->source->events : 0;
+            note_parting(&p->record, array->source);
         }
         changed |= state != m->state || (selector && !json_equal(selector, m->selector));
         m->state = state;
@@ -158,21 +187,15 @@ static bool follow(const struct mirror_record *r, const struct mirror_array *arr
     return changed;
 }
 
-/* Otherwise a rebuild of a third half, on any machine, may have cleared the bitmap, and the
- * record's count may be of that half. */
-static bool is_latest_pair(const struct mirror_half *a, const struct mirror_half *b)
-{
-    return a->unused_number == (a->number > b->number ? a->number : b->number) + 1;
-}
-
-static enum mirror_step admit(const struct mirror_record *r, const struct mirror_array *array,
-                              const struct mirror_member *member)
+static bool may_overwrite(const struct mirror_record *r, const struct mirror_array *array,
+                          const struct mirror_member *member)
 {
     const struct mirror_half *half = array->spare->half;
-    if (mirror_record_find(r, array->spare) == member && lists(half, array->source) &&
-        is_latest_pair(array->source, half) && half->events <= r->events + 1)
-        return MIRROR_STEP_REJOIN;
-    return (half && !half->whole) || array->spare->chosen ? MIRROR_STEP_ADD : MIRROR_STEP_ASK;
+    if (array->spare->chosen || (half && !half->whole))
+        return true;
+    return mirror_record_find(r, array->spare) == member && lists(half, array->source) &&
+           is_latest_pair(array->source, half) && half->events <= r->events + 1 &&
+           half->time_s <= r->time_s;
 }
 
 struct mirror_plan mirror_plan_next(const struct mirror_record *r, const struct mirror_array *array)
@@ -194,14 +217,14 @@ struct mirror_plan mirror_plan_next(const struct mirror_record *r, const struct 
         p.step = MIRROR_STEP_REMOVE;
     } else if (array->spare && (state == MIRROR_OUT || !array->selectors[at])) {
         p.other = array->spare;
-        p.step = admit(r, array, &r->members[at]);
+        p.step = may_overwrite(r, array, &r->members[at]) ? MIRROR_STEP_ADD : MIRROR_STEP_ASK;
         p.number = array->source->unused_number;
         if (p.number >= MIRROR_NUMBERS)
             p.number = (r->members[p.kept].number + 1) % MIRROR_NUMBERS;
     }
     if (p.step && p.step != MIRROR_STEP_ASK && r->members[at].state != MIRROR_OUT) {
         p.record.members[at].state = MIRROR_OUT;
-        p.record.events = array->source->events;
+        note_parting(&p.record, array->source);
     }
     return p;
 }

@@ -6,14 +6,15 @@
  * before its step is taken.
  *
  *  1. Only a whole half is mounted: one that the record calls current and that no attached half
- *     contradicts, or one that the owner has chosen. Without a record, the superblocks must agree.
+ *     contradicts, or one that the owner has chosen. Without a record, its last partner must be
+ *     attached and agree.
  *  2. Before a half runs alone, the record says so. If a member fails while it runs, the record
  *     follows with the next plan.
- *  3. Two halves are assembled together only if they have not been apart since they were last
- * equal.
+ *  3. Two halves are assembled together only if their superblocks are of the same update.
  *  4. A whole half is overwritten only on the owner's order, unless it is the recorded member, and
  *     has run neither without the mounted half nor later than it.
- *  5. Only that member is updated from the bitmap. Any other disk is copied in full.
+ *  5. A disk that joins is copied in full. md's bitmap would miss the writes that were in flight at
+ *     a power cut, and those that an older image of the disk lacks.
  *  6. The last current member never leaves the array.
  *
  * A new member gets a number that its partner has never run with, so a superblock that lists a
@@ -40,7 +41,7 @@ struct mirror_member {
 
 struct mirror_record {
     struct mirror_member members[MIRROR_MEMBERS]; /* none: the node has not mounted the mirror */
-    int64_t events;                               /* of the remaining half, when the other left */
+    int64_t events, time_s;                       /* of the remaining half, when the other left */
 };
 
 struct mirror_disk {
@@ -60,16 +61,16 @@ enum mirror_step {
     MIRROR_STEP_ASSEMBLE, /* `source`, with `other` if there is one */
     MIRROR_STEP_RECORD,
     MIRROR_STEP_REMOVE, /* the member that is not the source */
-    MIRROR_STEP_REJOIN, /* `other` is that member */
     MIRROR_STEP_ADD,    /* make `other` a new half, which then takes that member's place */
 };
 
 struct mirror_plan {
     enum mirror_step step;
     const struct mirror_disk *source, *other;
-    int kept;        /* while it runs: the index of the source in the record; -1: it has none */
-    int number;      /* of a new half */
-    bool may_be_old; /* the source is mounted only on the owner's word */
+    int kept;         /* while it runs: the index of the source in the record; -1: it has none */
+    int number;       /* of a new half */
+    bool same_record; /* it need not be stored */
+    bool may_be_old;  /* the source is mounted only on the owner's word */
     struct mirror_record record;
     const struct mirror_member *lost; /* in the given record: it has just failed; or NULL */
 };
@@ -84,9 +85,9 @@ const struct mirror_member *mirror_record_find(const struct mirror_record *r,
                                                const struct mirror_disk *disk);
 
 /* For an array that is not running: WAIT, ASK or ASSEMBLE. disks: the attached halves.
- * imported: the owner has asked for this data disk. settled: no more disks are expected. */
+ * settled: no more disks are expected. */
 struct mirror_plan mirror_plan_start(const struct mirror_record *r, const struct mirror_disk *disks,
-                                     size_t count, bool imported, bool settled);
+                                     size_t count, bool settled);
 
 struct mirror_array {
     enum mirror_state states[MIRROR_MEMBERS]; /* of the record's members, in the kernel */

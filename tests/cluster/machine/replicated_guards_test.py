@@ -107,9 +107,9 @@ def one_of_two_resets(h: Cluster) -> None:
 
 
 def wipe_needs_the_name(h: Cluster) -> None:
-    def apply(code: str, names: str) -> str:
+    def apply(code: str, names: str, key: str = "wipe") -> str:
         wipe = thing("NodeConfiguration", "disks", VERSION, spec={"nodeName": "c", "config": {"storage": {"data_disks": {
-            "bulk": {"disk": {"serial": "S"}, "wipe": code}}}}})
+            "bulk": {"disk": {"serial": "S"}, key: code}}}}})
         wipe["metadata"]["annotations"] = {"machine.keelson.dev/erase-volumes": names}
         return str(h.api().request("POST", f"/apis/{VERSION}/nodeconfigurations?dryRun=All", json.dumps(wipe))[2].decode())
     records.write(h.api(), records.record("pvc-2", "b", "a", "Degraded", disk_id=DISK_ID))
@@ -117,6 +117,12 @@ def wipe_needs_the_name(h: Cluster) -> None:
     rejected(apply(CODE, "pvc-1"), "data_disks.bulk.wipe: Forbidden: it has the last current copy of the replicated volume pvc-2")
     for code, names in (CODE, "pvc-1, pvc-2"), ("0000-0000-0000-0000", ""):
         same(json.loads(apply(code, names))["kind"], "NodeConfiguration")
+    for key, disk_id, member in ("use_half", DISK_ID, {"useCode": CODE}), ("mirror_wipe", DISK_ID[::-1], {"wipeCode": CODE, "id": DISK_ID}):
+        h.report("c", dataDisks=[{"name": "bulk", "id": disk_id, "mirror": {"members": [member]}}])
+        rejected(apply(CODE, "", key), f"data_disks.bulk.{key}: Forbidden: it has the last current copy")
+        same(json.loads(apply(CODE, "pvc-2", key))["kind"], "NodeConfiguration")
+    h.report("c", dataDisks=[{"name": "bulk", "id": DISK_ID, "mirror": {"members": [{"wipeCode": CODE}]}}])  # its stale half
+    same(json.loads(apply(CODE, "", "mirror_wipe"))["kind"], "NodeConfiguration")
     accepted(reset(h, "b", "?dryRun=All"), "pvc-2")  # a reset keeps data disks
     h.api().delete("replicatedvolume", "pvc-2")
 

@@ -18,6 +18,22 @@ static int read_at(void *ctx, uint64_t at, void *p, size_t n)
     return 0;
 }
 
+/* The input is the superblock, which lies too far behind the tables for the fuzzer. */
+static int read_superblock(void *ctx, uint64_t at, void *p, size_t n)
+{
+    return read_at(ctx, at - MIRROR_SUPERBLOCK_AT, p, n);
+}
+
+static void read_half(struct str input)
+{
+    const struct gpt_disk disk = {.read = read_superblock, .ctx = &input};
+    struct mirror_half half;
+    if (mirror_half_read(&disk, &half))
+        ASSERT(data_disk_id_ok(str_of(half.id)) && half.events >= 0 &&
+               half.partner != half.number && half.number < half.unused_number &&
+               half.partner < half.unused_number);
+}
+
 static void read_annotation(struct str text)
 {
     CLEANUP_ARENA struct arena a;
@@ -44,5 +60,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     ASSERT(!found.id[0] || data_disk_id_ok(str_of(found.id)));
     ASSERT(!id.n || data_disk_id_ok(id));
     read_annotation(input);
+    read_half(input);
     return 0;
 }

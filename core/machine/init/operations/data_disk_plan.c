@@ -12,6 +12,8 @@
 #include "drivers/install/disk_search.h"
 #include "drivers/install/raw_disk.h"
 #include "machine/init/operations/data_disks_int.h"
+#include "machine/init/operations/existing_disks.h"
+#include "machine/install/existing_disk_choice.h"
 #include "machine/install/volume.h"
 
 /* The directory in /sys of the partition that is mounted; NULL: it is gone. */
@@ -125,6 +127,17 @@ bool data_disk_selects(struct data_disk *d, const struct json *selector,
     return disk_selector_matches(&s, disk->path, disk->size_bytes, disk->model, disk->serial);
 }
 
+const char *data_disk_find_existing(struct data_disk *d, const struct data_disk_candidate *disk)
+{
+    const struct json *contents = json_first(d->existing) ? disk_contents_list(d->call) : NULL;
+    for (const struct json *found = json_first(contents); found; found = found->next)
+        for (const struct json *entry = json_first(d->existing); entry; entry = entry->next)
+            if (cstr_eq(json_path_cstr(found, "disk"), sysfs_name(disk->path)) &&
+                existing_disk_selects(entry, found))
+                return entry->key.p;
+    return NULL;
+}
+
 static bool selector_has_changed(const struct data_disk *d)
 {
     return !json_equal(json_get(d->config, "disk"), d->record.selector);
@@ -190,7 +203,7 @@ static void plan_mounted(struct data_disk *d, bool locked)
     if (changed)
         d->step = DATA_DISK_STEP_RECORD;
     if (!is_array && !read_only && json_get(d->config, "mirror"))
-        mirror_report_plain(d);
+        mirror_report_plain(d, json_path_cstr(d->status, "device"));
     if (read_only)
         data_disk_report(d, "Failed", DATA_DISK_READ_ONLY);
     else
@@ -238,6 +251,7 @@ static void plan_plain(struct data_disk *d)
     d->found = raw_disk_open(&disk, d->disk->path, RAW_DISK_READ, NULL) < 0
                    ? (struct data_disk_inspection){.content = DATA_DISK_UNREADABLE}
                    : data_disk_layout_inspect(&disk.io);
+    request.existing = data_disk_find_existing(d, d->disk);
     d->decision = data_disk_decide(d->disk, &d->found, in_use, &request);
     json_set_cstr(a, d->status, "device", d->disk->path);
     if (d->found.id[0])

@@ -21,6 +21,10 @@ static const struct {
     size_t at;
 } numbers[] = {
     {"events", offsetof(struct data_disk_record, mirror.events)},
+    {"time", offsetof(struct data_disk_record, mirror.time_s)},
+    {"mismatchedBefore", offsetof(struct data_disk_record, history.mismatched_before)},
+    {"mismatchedSoFar", offsetof(struct data_disk_record, history.mismatched_so_far)},
+    {"checkStopped", offsetof(struct data_disk_record, history.check_stopped)},
     {"failures", offsetof(struct data_disk_record, history.failures)},
     {"checkDue", offsetof(struct data_disk_record, history.check_due_s)},
     {"checked", offsetof(struct data_disk_record, history.checked_s)},

@@ -203,6 +203,12 @@ static bool convert(struct data_disk *d, struct data_disk_layout l)
 {
     CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
     struct err why = {0};
+    if (mirror_find_obstacle(d, d->disk->path)) {
+        disk_search_settle(d->call->arena);
+        d->machine.disks = NULL;
+        if (mirror_find_obstacle(d, d->disk->path))
+            return false; /* the status says why */
+    }
     if (raw_disk_open(&disk, d->disk->path, RAW_DISK_EXCLUSIVE, &why) < 0 ||
         data_disk_layout_convert(&disk.io, &l, time(NULL), &why) < 0) {
         data_disk_deserve_event(d, "DataDiskNotMirrored", why.text);

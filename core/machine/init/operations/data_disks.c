@@ -117,6 +117,7 @@ static void plan(struct data_disk *d, const char *name, bool locked)
     const bool appliance = d->call->appliance;
     *d = (struct data_disk){.call = d->call,
                             .all = d->all,
+                            .existing = d->existing,
                             .machine = d->machine,
                             .config = json_get(d->all, name),
                             .name = name,
@@ -140,18 +141,20 @@ static void plan(struct data_disk *d, const char *name, bool locked)
         json_set_bool(a, d->status, "due", true);
     if (d->step >= DATA_DISK_STEP_MOUNT_MIRROR)
         json_set_cstr(a, d->status, "step",
-                      arena_printf(a, "%d %d %s %s", d->step, d->mirror.plan.step,
-                                   d->mirror.other ? d->mirror.other->path : "",
-                                   d->decision.wipe_code));
+                      arena_printf(a, "%d %d %d %s", d->step, d->mirror.plan.step,
+                                   d->decision.action,
+                                   d->mirror.other ? d->mirror.other->path : ""));
 }
 
 static int read_settings(struct data_disk *d, struct err *err)
 {
     const struct json *settings;
     const int rc = config_settings(d->call->arena, d->call->settings, &settings, err);
-    if (rc == 0)
-        d->all = json_path(settings, "storage.data_disks");
-    return rc;
+    if (rc < 0)
+        return rc;
+    d->all = json_path(settings, "storage.data_disks");
+    d->existing = json_path(settings, "storage.existing_disks");
+    return 0;
 }
 
 /* An operation outlives a restart of its caller. */

@@ -49,7 +49,9 @@ struct data_disk_record {
         int64_t failures;
         const char *failure; /* describes the last; or NULL */
         int64_t check_due_s, checked_s, mismatched_sectors;
-        int64_t check_at;  /* 1 + the sector at which a check would resume; 0: none has begun */
+        int64_t check_at; /* the sector at which a check would resume; 0: none has begun */
+        int64_t mismatched_before, mismatched_so_far; /* the check's last start; and check_at */
+        int64_t check_stopped;                        /* 1: the last check has ended early */
         int64_t went_back; /* 1 until its copies of replicated volumes have been given up */
     } history;
 };
@@ -68,8 +70,9 @@ struct data_disk_mirror {
 /* One name. All that it points to is in the call's arena. */
 struct data_disk {
     struct operation_call *call;
-    const struct json *all;    /* storage.data_disks */
-    const struct json *config; /* its member of that; NULL: it has been removed */
+    const struct json *all;      /* storage.data_disks */
+    const struct json *existing; /* storage.existing_disks */
+    const struct json *config;   /* its member of `all`; NULL: it has been removed */
     const char *name, *mount_point;
     struct json *status;
     enum data_disk_step step;
@@ -113,7 +116,9 @@ void data_disk_list(struct data_disk *d);
 /* Of the configuration, with links resolved. */
 bool data_disk_selects(struct data_disk *d, const struct json *selector,
                        const struct data_disk_candidate *disk);
-/* Without the selector. */
+/* The name of an entry of storage.existing_disks that selects a file system on it; or NULL. */
+const char *data_disk_find_existing(struct data_disk *d, const struct data_disk_candidate *disk);
+/* Without the selector, and without `existing`. */
 struct data_disk_request data_disk_request_of(struct data_disk *d);
 /* Plans `step` if the partition holds the file system of the data disk `id`. */
 void data_disk_plan_mount(struct data_disk *d, const char *path,
@@ -147,8 +152,12 @@ const char *mirror_plan_mounted(struct data_disk *d, bool locked);
 /* For a disk that is not mounted, and has been planned as a plain one. Replaces that plan if the
  * name stands for a mirror. */
 void mirror_plan_unmounted(struct data_disk *d);
-/* For a plain disk that is mounted, and is to be mirrored. */
-void mirror_report_plain(struct data_disk *d);
+/* Replaces the plan of MOUNT_MIRROR, after a half has been found unusable. */
+void mirror_plan_without(struct data_disk *d, const struct data_disk_candidate *half);
+/* For the plain disk at `path`, which is mounted, and is to be mirrored. */
+void mirror_report_plain(struct data_disk *d, const char *path);
+/* Why `mirror` selects no disk that could mirror the one at `path`; NULL: it does. */
+const char *mirror_find_obstacle(struct data_disk *d, const char *path);
 /* /dev/md_NAME; "" if out of memory. */
 const char *mirror_array_path(struct arena *a, const char *id);
 /* Whether the configuration asks for a mirror, and no rollback can meet it. */

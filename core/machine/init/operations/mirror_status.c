@@ -10,8 +10,12 @@
 #include "drivers/boot/sysfs.h"
 #include "kernel-glue/boot/md.h"
 #include "lib/codec/time.h"
+#include "lib/port/file.h"
 #include "lib/release/format_gate.h"
 #include "machine/init/operations/data_disks_int.h"
+#include "machine/install/volume.h"
+
+#define BROKEN "the only half of its mirror has had an I/O error, so the kernel refuses writes"
 
 enum { SETTLED_AFTER_S = 30, CHECK_INTERVAL_S = 30 * 24 * 3600, CHECK_SAVED_PARTS = 20 };
 
@@ -23,6 +27,7 @@ struct view {
     struct arena *a;
     const char *md; /* its directory in /sys */
     struct mirror_array array;
+    bool broken;                            /* until it is stopped */
     const char *partitions[MIRROR_MEMBERS]; /* of the record's members, in /sys; or NULL */
     const char *paths[MIRROR_MEMBERS];      /* of their disks; or NULL */
     struct mirror_disk spare;
@@ -52,12 +57,72 @@ static void report(struct data_disk *d, const char *state, const char *message)
         json_set_cstr(d->call->arena, status_of(d), "message", message);
 }
 
-void mirror_report_plain(struct data_disk *d)
+/* Why a disk cannot join a mirror of that size and sector size; NULL: it can. */
+static const char *why_unfit(struct data_disk *d, const struct data_disk_candidate *c,
+                             uint64_t size_bytes, unsigned sector_bytes)
 {
+    CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
+    struct arena *a = d->call->arena;
+    if (c->owner)
+        return arena_printf(a, "is the data disk \"%s\"", c->owner);
+    if (c->read_only)
+        return "is read-only";
+    if (raw_disk_open(&disk, c->path, RAW_DISK_READ, NULL) < 0)
+        return "is unreadable";
+    const char *existing = data_disk_find_existing(d, c);
+    if (existing)
+        return arena_printf(a, DATA_DISK_HOLDS_EXISTING, existing);
+    if (raw_disk_is_claimed(c->path))
+        return "is in use";
+    if (disk.io.sector_bytes != sector_bytes)
+        return arena_printf(a, "does not have sectors of %u bytes", sector_bytes);
+    if (data_disk_layout_room_bytes(&disk.io) < size_bytes)
+        return arena_printf(a, "is too small: it needs %llu MiB",
+                            (unsigned long long)(size_bytes >> 20) + 2);
+    return NULL;
+}
+
+static const char *describe_selection(struct arena *a, const struct json *selector, size_t count)
+{
+    return arena_printf(a, "`%s` selects %s", selector->key.p,
+                        count ? "several disks. Select one by its serial"
+                              : "no other disk. Attach it, or select a new one");
+}
+
+const char *mirror_find_obstacle(struct data_disk *d, const char *path)
+{
+    CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
+    struct arena *a = d->call->arena;
+    const struct json *selector = json_get(d->config, "mirror");
+    const struct data_disk_candidate *found = NULL;
+    size_t count = 0;
+    data_disk_list(d);
+    for (size_t i = 0; i < d->machine.count; i++) {
+        const struct data_disk_candidate *c = &d->machine.disks[i];
+        if (!cstr_eq(c->path, path) && data_disk_selects(d, selector, c)) {
+            found = c;
+            count++;
+        }
+    }
+    const char *why = NULL;
+    if (count != 1)
+        why = describe_selection(a, selector, count);
+    else if (raw_disk_open(&disk, path, RAW_DISK_READ, NULL) < 0)
+        why = "the disk is unreadable";
+    else if ((why =
+                  why_unfit(d, found, data_disk_layout_room_bytes(&disk.io), disk.io.sector_bytes)))
+        why = arena_printf(a, "%s %s. Select another disk", found->path, why);
+    return a->failed ? "out of memory" : why;
+}
+
+void mirror_report_plain(struct data_disk *d, const char *path)
+{
+    const char *why = "the node can still roll back to a release without mirrors. Finish the "
+                      "upgrade, and reboot the node";
+    if (mirror_is_due(d))
+        why = mirror_find_obstacle(d, path);
     report(d, "Pending",
-           mirror_is_due(d) ? "the disk is converted before it is next mounted. Reboot the node"
-                            : "the node can still roll back to a release without mirrors. Finish "
-                              "the upgrade, and reboot the node");
+           why ? why : "the disk is converted before it is next mounted. Reboot the node");
 }
 
 static struct json *report_member(struct data_disk *d, const struct json *selector,
@@ -192,6 +257,7 @@ static bool read_array(struct view *v, struct data_disk *d)
     const char *state = v->md && d->record.id[0] ? sysfs_text(a, v->md, "array_state") : "";
     if (!state[0] || cstr_eq(state, "clear"))
         return false;
+    v->broken = cstr_eq(state, "broken");
     for (size_t i = 0; i < MIRROR_MEMBERS; i++)
         read_member(v, i);
     assign_selectors(v);
@@ -250,20 +316,11 @@ static const char *inspect_spare(struct view *v, unsigned sector_bytes)
 {
     CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
     struct data_disk *d = v->d;
-    const struct data_disk_candidate *c = d->disk;
-    if (c->owner)
-        return arena_printf(v->a, "is the data disk \"%s\"", c->owner);
-    if (c->read_only)
-        return "is read-only";
-    if (raw_disk_is_claimed(c->path))
-        return "is in use";
-    if (raw_disk_open(&disk, c->path, RAW_DISK_READ, NULL) < 0)
+    const char *why = why_unfit(d, d->disk, v->array.source->size_bytes, sector_bytes);
+    if (why)
+        return why;
+    if (raw_disk_open(&disk, d->disk->path, RAW_DISK_READ, NULL) < 0)
         return "is unreadable";
-    if (disk.io.sector_bytes != sector_bytes)
-        return arena_printf(v->a, "does not have sectors of %u bytes", sector_bytes);
-    if (data_disk_layout_room_bytes(&disk.io) < v->array.source->size_bytes)
-        return arena_printf(v->a, "is too small: it needs %llu MiB",
-                            (unsigned long long)(v->array.source->size_bytes >> 20) + 2);
     d->found = data_disk_layout_inspect(&disk.io);
     return d->found.content == DATA_DISK_UNREADABLE ? "is unreadable" : NULL;
 }
@@ -282,10 +339,7 @@ static void find_spare(struct view *v, const struct json *selector, unsigned sec
                                              : d->record.mirror.members[!kept].serial,
                                     "Pending");
     if (!c) {
-        refuse_spare(v, count ? "Refused" : "Missing",
-                     arena_printf(v->a, "`%s` selects %s", selector->key.p,
-                                  count ? "several disks. Select one by its serial"
-                                        : "no other disk. Attach it, or select a new one"));
+        refuse_spare(v, count ? "Refused" : "Missing", describe_selection(v->a, selector, count));
         return;
     }
     if (!locked || !sector_bytes)
@@ -295,7 +349,8 @@ static void find_spare(struct view *v, const struct json *selector, unsigned sec
         refuse_spare(v, "Refused", arena_printf(v->a, "%s %s. Select another disk", c->path, why));
         return;
     }
-    const struct data_disk_request request = data_disk_request_of(d);
+    struct data_disk_request request = data_disk_request_of(d);
+    request.key = "mirror_wipe";
     data_disk_wipe_code(c, &d->found, &request, d->decision.wipe_code);
     const bool ordered = cstr_eq(json_path_cstr(d->config, "mirror_wipe"), d->decision.wipe_code);
     const bool is_blank = d->found.content == DATA_DISK_BLANK;
@@ -310,13 +365,27 @@ static void find_spare(struct view *v, const struct json *selector, unsigned sec
 static void ask_about_spare(struct view *v)
 {
     const struct data_disk *d = v->d;
-    const char *what =
-        d->found.content == DATA_DISK_BLANK ? "is blank, and not the former member" : "holds data";
-    if (v->spare.half)
-        what = "has run apart from the mounted half, and may have data that it lacks";
+    const char *what = "holds data";
+    char own[TIME_TEXT], mounted[TIME_TEXT];
+    if (v->spare.half) {
+        time_format(v->spare.half->time_s * 1000000, own);
+        time_format(v->array.source->time_s * 1000000, mounted);
+        what = arena_printf(
+            v->a,
+            "has run apart from the mounted half, and may have data that it lacks. It was last "
+            "written at %s, and the mounted one at %s. To use it instead, stop the pods, remove "
+            "`mirror`, select it with `disk`, and set the useCode that then appears",
+            own, mounted);
+    } else if (d->found.content == DATA_DISK_BLANK) {
+        what = "is blank, and not the former member";
+    } else if (d->found.id[0]) {
+        json_set_cstr(v->a, v->spare_status, "id", d->found.id);
+        what = arena_printf(v->a, "is %sthe data disk %s",
+                            d->found.content == DATA_DISK_HALF ? "a half of " : "", d->found.id);
+    }
     refuse_spare(v, v->spare.half ? "Stale" : "Refused",
                  arena_printf(v->a, "%s %s. To erase it and mirror to it, set mirror_wipe: %s",
-                              d->disk->path, what, d->decision.wipe_code));
+                              d->disk->path, what ? what : "", d->decision.wipe_code));
 }
 
 /* Returns what is wrong with one of them; or NULL. */
@@ -350,16 +419,18 @@ static void plan_check(struct view *v, const char *action, int64_t done, int64_t
 {
     struct data_disk *d = v->d;
     struct mirror_history *h = &d->mirror.history;
-    const int64_t now_s = time(NULL);
+    const int64_t now_s = time(NULL), mismatched = h->mismatched_before + number(v, "mismatch_cnt");
     const bool idle = cstr_eq(action, "idle");
     if (cstr_eq(action, "check") && done - h->check_at > total / CHECK_SAVED_PARTS) {
-        h->check_at = done + 1;
-    } else if (idle && h->check_at && !number(v, "sync_min") &&
+        h->check_at = done;
+        h->mismatched_so_far = mismatched;
+    } else if (idle && h->check_at &&
                cstr_eq(sysfs_text(v->a, v->md, "last_sync_action"), "check")) {
         h->check_at = 0;
-        h->checked_s = now_s;
+        h->check_stopped = number(v, "sync_min") != 0;
+        h->checked_s = h->check_stopped ? h->checked_s : now_s;
         h->check_due_s = now_s + CHECK_INTERVAL_S;
-        h->mismatched_sectors = number(v, "mismatch_cnt");
+        h->mismatched_sectors = mismatched;
     } else if (!h->check_due_s || h->check_due_s > now_s + 2 * (int64_t)CHECK_INTERVAL_S) {
         h->check_due_s = now_s + CHECK_INTERVAL_S;
     } else {
@@ -382,6 +453,9 @@ static void report_array(struct view *v)
     const bool idle = cstr_eq(action, "idle");
     if (total > 0)
         json_set_i64(v->a, status_of(d), "progressPercent", done * 100 / total);
+    if (both && !problem && d->record.history.check_stopped)
+        problem = "its last check stopped early, as it does at a sector that neither half can "
+                  "read. Copy its volumes, and replace both disks";
     if (both && !problem && d->record.history.mismatched_sectors)
         problem =
             "its halves differed at the last check, as they do after trimming or a read error";
@@ -411,6 +485,8 @@ const char *mirror_plan_mounted(struct data_disk *d, bool locked)
     if (!read_array(&v, d) ||
         (v.array.states[0] != MIRROR_CURRENT && v.array.states[1] != MIRROR_CURRENT))
         return "the disk has been disconnected";
+    if (v.broken)
+        return BROKEN;
     const int kept = d->mirror.plan.kept;
     if (kept < 0)
         return "no selector selects a current half of its mirror";
@@ -459,6 +535,8 @@ static bool plan_running(const struct view *v)
     if (!in_use) {
         d->step = DATA_DISK_STEP_STOP_MIRROR;
         data_disk_report(d, "Mounting", "%s", "");
+    } else if (works && v->broken) {
+        data_disk_report(d, "Failed", BROKEN ". Delete the pods that use it, and copy its volumes");
     } else if (works) {
         data_disk_plan_mount(d, d->mirror.array, &(struct gpt_partition){0}, d->mirror.id, true,
                              DATA_DISK_STEP_MOUNT_MIRROR);
@@ -490,10 +568,11 @@ static void make_use_code(struct data_disk *d, const struct data_disk_candidate 
 }
 
 /* False: none is selected. */
-static bool find_halves(struct data_disk *d, const char *id, bool imported, struct halves *h)
+static bool find_halves(struct data_disk *d, const char *id, struct halves *h)
 {
     static const struct mirror_record none;
     const bool is_bound = cstr_eq(id, d->record.id);
+    const bool imported = cstr_eq(id, json_path_cstr(d->config, "import"));
     bool selected = false;
     d->mirror = (struct data_disk_mirror){.id = id, .array = mirror_array_path(d->call->arena, id)};
     *h = (struct halves){.record = is_bound ? &d->record.mirror : &none};
@@ -552,14 +631,41 @@ static void ask_about_halves(struct data_disk *d, const struct halves *h)
     data_disk_report(d, "Refused", "%s%s", why, choices ? choices : "");
 }
 
-static void plan_start(struct data_disk *d, const struct halves *h, bool imported)
+/* Since it was first seen as a half. If that cannot be noted, since the boot. */
+static int64_t attached_s(struct arena *a, const char *disk)
 {
-    CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
     struct timespec up;
     clock_gettime(CLOCK_BOOTTIME, &up);
+    const char *dir = arena_printf(a, "/sys/block/%s", sysfs_name(disk));
+    const char *path = arena_printf(a, "/run/half-%s", dir ? sysfs_text(a, dir, "diskseq") : "");
+    const char *now = arena_printf(a, "%lld", (long long)up.tv_sec);
+    if (a->failed || (!file_exists(FILE_HERE, path) &&
+                      file_write_atomic(FILE_HERE, path, str_of(now), 0600, NULL) < 0))
+        return up.tv_sec;
+    return up.tv_sec - strtoll(sysfs_text(a, "/run", sysfs_name(path)), NULL, 10);
+}
+
+/* md reads the other half if one cannot be read. */
+static void plan_mount(struct data_disk *d)
+{
+    CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
+    struct volume_ext4 fs;
+    const struct data_disk_candidate *probed = d->mirror.source, *other = d->mirror.other;
+    const bool opened = raw_disk_open(&disk, probed->path, RAW_DISK_READ, NULL) == 0;
+    const struct gpt_partition data = {.first = MIRROR_DATA_AT / disk.io.sector_bytes};
+    if (other && other->half->whole && volume_read_ext4(&disk.io, &data, &fs, NULL) == -E_IO)
+        probed = other;
+    data_disk_plan_mount(d, probed->path, opened ? &data : NULL, d->mirror.id, false,
+                         DATA_DISK_STEP_MOUNT_MIRROR);
+}
+
+static void plan_start(struct data_disk *d, const struct halves *h)
+{
+    bool settled = true;
+    for (size_t i = 0; i < h->count; i++)
+        settled &= attached_s(d->call->arena, h->candidates[i]->path) >= SETTLED_AFTER_S;
     forget_plain(d);
-    take_plan(d, mirror_plan_start(h->record, h->disks, h->count, imported,
-                                   up.tv_sec >= SETTLED_AFTER_S));
+    take_plan(d, mirror_plan_start(h->record, h->disks, h->count, settled));
     const struct mirror_plan *plan = &d->mirror.plan;
     if (plan->step == MIRROR_STEP_WAIT) {
         data_disk_report(d, "Mounting", "waiting for the other half of its mirror");
@@ -568,13 +674,17 @@ static void plan_start(struct data_disk *d, const struct halves *h, bool importe
     } else {
         d->mirror.source = h->candidates[plan->source - h->disks];
         d->mirror.other = plan->other ? h->candidates[plan->other - h->disks] : NULL;
-        const char *path = d->mirror.source->path;
-        const bool opened = raw_disk_open(&disk, path, RAW_DISK_READ, NULL) == 0;
-        const struct gpt_partition data = {.first = MIRROR_DATA_AT / disk.io.sector_bytes};
-        data_disk_plan_mount(d, path, opened ? &data : NULL, d->mirror.id, false,
-                             DATA_DISK_STEP_MOUNT_MIRROR);
+        plan_mount(d);
     }
     d->mirror.plan.source = d->mirror.plan.other = NULL; /* they point into h */
+}
+
+void mirror_plan_without(struct data_disk *d, const struct data_disk_candidate *half)
+{
+    struct halves h;
+    d->machine.disks[half - d->machine.disks].read_only = true;
+    find_halves(d, d->mirror.id, &h);
+    plan_start(d, &h);
 }
 
 /* A blank replacement of its other half must not take the name. */
@@ -586,7 +696,7 @@ static void offer_import(struct data_disk *d, const struct data_disk_candidate *
                      "%s is a half of a mirror of another node or name, or from before a reset. To "
                      "use it with its data, set import: %s%s%s",
                      half->path, half->id,
-                     d->decision.wipe_code[0] ? ". To begin anew, set wipe: " : "",
+                     d->decision.wipe_code[0] ? ". To erase it, set wipe: " : "",
                      d->decision.wipe_code);
 }
 
@@ -600,9 +710,8 @@ void mirror_plan_unmounted(struct data_disk *d)
         return;
     data_disk_list(d);
     for (size_t i = 0; i < sizeof ids / sizeof ids[0]; i++) {
-        const bool imported = cstr_eq(ids[i], import);
-        if (ids[i][0] && find_halves(d, ids[i], imported, &h)) {
-            plan_start(d, &h, imported);
+        if (ids[i][0] && find_halves(d, ids[i], &h)) {
+            plan_start(d, &h);
             return;
         }
     }

@@ -18,6 +18,9 @@
 #include "lib/port/file.h"
 #include "machine/init/operations/data_disks_int.h"
 
+/* md resets sync_min to 0 when a check is complete. One that stops early must not leave 0. */
+enum { CHECK_FIRST_SECTOR = 8 };
+
 /* Gives the kernel the partition of a half, or only its file system, and returns the path.
  * expected: its superblock as it was planned with; or NULL. */
 static int open_half(struct arena *a, const char *path, const struct mirror_half *expected,
@@ -26,6 +29,7 @@ static int open_half(struct arena *a, const char *path, const struct mirror_half
     CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
     struct data_disk_layout l;
     struct mirror_half half;
+    struct err why = {0};
     char id[GPT_GUID_TEXT];
     int rc = raw_disk_open(&disk, path, only_data ? RAW_DISK_READ : RAW_DISK_WRITE, err);
     if (rc < 0)
@@ -35,8 +39,8 @@ static int open_half(struct arena *a, const char *path, const struct mirror_half
         return err_set(err, E_BUSY, "the disks have changed");
     if (only_data)
         l.partition = data_disk_layout_half_data(&disk.io, &l);
-    else if (l.table.needs_write && (rc = gpt_write(&disk.io, &l.table, err)) < 0)
-        return err_wrap(err, rc, "%s", path);
+    else if (l.table.needs_write && gpt_write(&disk.io, &l.table, &why) < 0)
+        log_warn("%s: %s", path, why.text);
     CLEANUP_FD const int lock = device_links_lock(err); /* an update opens every partition */
     if (lock < 0 || (rc = data_disk_update_kernel(&disk, &l, err)) < 0)
         return lock < 0 ? lock : err_wrap(err, rc, "%s", path);
@@ -67,20 +71,45 @@ void mirror_stop_if_unused(struct data_disk *d)
         log_warn("data disk %s: %s", d->name, why.text);
 }
 
+static int add_half(struct data_disk *d, const struct data_disk_candidate *c, struct err *err)
+{
+    const char *partition;
+    const int rc = open_half(d->call->arena, c->path, c->half, false, &partition, err);
+    return rc < 0 ? rc : md_add(d->mirror.array, partition, err);
+}
+
+/* If the kernel cannot take one of two halves, the other runs alone. */
+static int add_halves(struct data_disk *d, struct err *err)
+{
+    const struct data_disk_candidate *source = d->mirror.source, *other = d->mirror.other;
+    struct err why = {0};
+    const int rc = add_half(d, source, err);
+    const int other_rc = other ? add_half(d, other, &why) : rc;
+    if (!other || (rc < 0) == (other_rc < 0))
+        return rc;
+    if (rc == 0)
+        err_set(err, -other_rc, "%s", why.text);
+    if (err->code == E_BUSY)
+        return -E_BUSY;
+    mirror_plan_without(d, rc < 0 ? source : other);
+    if (d->step != DATA_DISK_STEP_MOUNT_MIRROR || d->mirror.source != (rc < 0 ? other : source))
+        return rc < 0 ? rc : other_rc;
+    log_warn("data disk %s: %s", d->name, err->text);
+    err_clear(err);
+    return 0;
+}
+
 static int assemble(struct data_disk *d, struct err *err)
 {
     static const char *const modules[] = {"raid1", NULL};
-    struct arena *a = d->call->arena;
-    const struct data_disk_mirror *m = &d->mirror;
-    const char *first, *second = NULL;
+    CLEANUP_FD int fd = -1;
     int rc = modules_load(modules, err);
-    if (rc < 0 || (rc = open_half(a, m->source->path, m->source->half, false, &first, err)) < 0 ||
-        (m->other && (rc = open_half(a, m->other->path, m->other->half, false, &second, err)) < 0))
+    if (rc < 0 || (rc = md_create(d->mirror.array, &fd, err)) < 0 || (rc = add_halves(d, err)) < 0)
         return rc;
-    /* Together they change no record, so a full system disk does not keep them from running. */
-    if (!second && (rc = data_disk_record_mirror(d, err)) < 0)
+    /* So a full system disk does not keep both halves from running. */
+    if (!d->mirror.plan.same_record && (rc = data_disk_record_mirror(d, err)) < 0)
         return rc;
-    return md_assemble(m->array, first, second, err);
+    return md_run(d->mirror.array, err);
 }
 
 /* DRBD would take a copy that has gone back in time for the one that it last saw, and would send it
@@ -167,29 +196,24 @@ static int remove_other(struct data_disk *d, struct err *err)
 static int join(struct data_disk *d, struct err *err)
 {
     struct data_disk_mirror *m = &d->mirror;
-    const bool is_new = m->plan.step == MIRROR_STEP_ADD;
     const char *path = d->disk->path, *partition;
     char *id = arena_alloc(d->call->arena, GPT_GUID_TEXT);
     if (!id)
         return err_set(err, E_NOMEM, "out of memory");
-    int rc = is_new ? make_half(d, id, err) : 0;
+    int rc = make_half(d, id, err);
     if (rc < 0)
         return err_wrap(err, rc, "cannot add %s", path);
-    if ((rc = open_half(d->call->arena, path, is_new ? NULL : d->disk->half, false, &partition,
-                        err)) < 0 ||
+    if ((rc = open_half(d->call->arena, path, NULL, false, &partition, err)) < 0 ||
         (rc = remove_other(d, err)) < 0)
         return rc;
-    if (is_new) {
-        m->plan.record.members[!m->plan.kept] =
-            (struct mirror_member){id, d->disk->serial, m->selector, m->plan.number, MIRROR_OUT};
-        m->history.check_at = m->history.check_due_s = m->history.mismatched_sectors = 0;
-        rc = data_disk_record_mirror(d, err);
-    }
-    if (rc < 0 || (rc = md_add(m->array, partition, err)) < 0)
+    m->plan.record.members[!m->plan.kept] =
+        (struct mirror_member){id, d->disk->serial, m->selector, m->plan.number, MIRROR_OUT};
+    m->history.check_at = m->history.check_due_s = 0;
+    m->history.mismatched_sectors = m->history.check_stopped = 0;
+    if ((rc = data_disk_record_mirror(d, err)) < 0 || (rc = md_add(m->array, partition, err)) < 0)
         return rc;
-    data_disk_deserve_event(
-        d, "MirrorRebuilding",
-        arena_printf(d->call->arena, "copying %s to %s", is_new ? "it" : "its changes", path));
+    data_disk_deserve_event(d, "MirrorRebuilding",
+                            arena_printf(d->call->arena, "copying it to %s", path));
     return 0;
 }
 
@@ -216,8 +240,9 @@ static int start_check(struct data_disk *d, struct err *err)
 {
     struct mirror_history *h = &d->mirror.history;
     char sector[24];
-    h->check_at = h->check_at ? h->check_at : 1;
-    snprintf(sector, sizeof sector, "%lld", (long long)h->check_at - 1);
+    h->mismatched_before = h->mismatched_so_far = h->check_at ? h->mismatched_so_far : 0;
+    h->check_at = h->check_at ? h->check_at : CHECK_FIRST_SECTOR;
+    snprintf(sector, sizeof sector, "%lld", (long long)h->check_at);
     int rc = put(d, "sync_min", sector, err);
     if (rc < 0 || (rc = put(d, "sync_action", "check", err)) < 0)
         return rc;

@@ -312,6 +312,17 @@ static int mount_if_data_disk(const char *device, const char *id, const char *mo
     return rc < 0 ? rc : ext4_tools_mount_read_only(partition, mount_point, err);
 }
 
+static const char *old_half_mark(struct arena *a, const char *name)
+{
+    const char *path = arena_printf(a, "/run/old-half-%s", name);
+    return path ? path : "";
+}
+
+bool rescue_disk_may_be_old(struct operation_call *call, const char *name)
+{
+    return file_exists(FILE_HERE, old_half_mark(call->arena, name));
+}
+
 /* Reading destroys nothing, so a half that is alone is opened even if it is out of date. */
 static int mount_half(struct data_disk *d, struct err *err)
 {
@@ -328,7 +339,7 @@ static int mount_half(struct data_disk *d, struct err *err)
         halves[count++] =
             (struct mirror_disk){c->serial, d->record.selector, c->half, false, false};
     }
-    const struct mirror_plan plan = mirror_plan_start(&d->record.mirror, halves, count, true, true);
+    const struct mirror_plan plan = mirror_plan_start(&d->record.mirror, halves, count, true);
     if (!count)
         return err_set(err, E_NOT_FOUND, "this data disk is not attached");
     if (!whole)
@@ -337,9 +348,17 @@ static int mount_half(struct data_disk *d, struct err *err)
         return err_set(err, E_CONFLICT,
                        "the halves of this mirror have run apart. Detach one to read the other");
     const char *path = disks[plan.source ? (size_t)(plan.source - halves) : last]->path;
-    if (!plan.source)
-        log_warn("data disk %s: %s may be out of date", d->name, path);
-    return mirror_mount_read_only(d->call->arena, path, d->mount_point, err);
+    const char *mark = old_half_mark(d->call->arena, d->name);
+    int rc = plan.source ? 0 : file_write_atomic(FILE_HERE, mark, STR(""), 0600, err);
+    if (rc < 0)
+        return rc;
+    if (plan.source && file_exists(FILE_HERE, mark) && file_remove(FILE_HERE, mark) < 0)
+        log_warn("cannot remove %s", mark);
+    rc = mirror_mount_read_only(d->call->arena, path, d->mount_point, err);
+    if (rc == 0 || !plan.other || !plan.other->half->whole)
+        return rc;
+    return mirror_mount_read_only(d->call->arena, disks[plan.other - halves]->path, d->mount_point,
+                                  err);
 }
 
 int rescue_disk_mount_data(struct operation_call *call, const char *name, const char *mount_point,

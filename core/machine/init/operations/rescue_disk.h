@@ -40,5 +40,7 @@ int rescue_disk_read_config(struct arena *a, struct str *ret_text, struct err *e
 /* Also on a node whose own disk is read-only: mounts its data disk of that name, read-only. */
 int rescue_disk_mount_data(struct operation_call *call, const char *name, const char *mount_point,
                            struct err *err) MUST_CHECK;
+/* Whether that has mounted a half of a mirror that is not known to be current. */
+bool rescue_disk_may_be_old(struct operation_call *call, const char *name);
 
 #endif

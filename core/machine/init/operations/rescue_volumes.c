@@ -108,8 +108,15 @@ static int list_data_disk(struct operation_call *call, const char *name, const c
         return put_error(&p, why.text, err);
     if (!data_disk_is_mounted(mount_point))
         return put_error(&p, "this data disk is not mounted", err);
-    const int rc = data_disk_dir_find(mount_point, id, &why);
+    int rc = call->appliance && rescue_disk_may_be_old(call, name)
+                 ? put_error(&p,
+                             "this half of its mirror may be out of date. If you have the other, "
+                             "attach it and reboot",
+                             err)
+                 : 0;
     if (rc < 0)
+        return rc;
+    if ((rc = data_disk_dir_find(mount_point, id, &why)) < 0)
         return rc == -E_NOT_FOUND ? 0 : put_error(&p, why.text, err);
     p.path = arena_printf(call->arena, "%s/" DATA_DISK_DIRECTORY_PREFIX "%s", mount_point, id);
     return list_parent(&p, err);

@@ -52,7 +52,8 @@ function MemberActions({ machine, disk, member }: OnDisk & { member: Member }): 
       {useCode && (
         <Action label="Use this half" title={`Continue ${name} from ${device}?`}>
           <ConfirmCode machine={machine} name={name} verb="Use this half" members={{ use_half: useCode }}>
-            The volumes will lack what was written only to the other half.
+            The volumes will lack what was written only to the other half. This disk's copies of replicated
+            volumes are given up.
           </ConfirmCode>
         </Action>
       )}{" "}

@@ -77,6 +77,19 @@ static void a_failing_step_is_reported_once_and_retried_ever_more_rarely(void **
     assert_string_equal(reported("wipeCode"), "code");
 }
 
+static void a_mirror_is_watched_closely_also_while_another_disk_is_missing(void **state)
+{
+    (void)state;
+    open_with_disks();
+    fake.options.appliance = true;
+    for (int round = 0; round < 20; round++) {
+        respond(
+            "{'name':'a','phase':'Missing'},{'name':'b','phase':'Ready','mirror':{'members':[]}}");
+        script_turn(&fake.script, 10000);
+        assert_int_equal(fake.running, OPERATION_DATA_DISKS_STATUS);
+    }
+}
+
 static void a_long_check_comes_last_and_does_not_hide_the_other_disks(void **state)
 {
     (void)state;
@@ -181,6 +194,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_node_without_data_disks_only_clears_what_it_reported_before),
         TEST(a_failing_step_is_reported_once_and_retried_ever_more_rarely),
+        TEST(a_mirror_is_watched_closely_also_while_another_disk_is_missing),
         TEST(a_long_check_comes_last_and_does_not_hide_the_other_disks),
         TEST(the_former_disks_are_stored_before_the_status_forgets_them),
         TEST(a_disk_that_the_cluster_does_not_know_is_announced_once),

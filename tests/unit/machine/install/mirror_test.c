@@ -41,7 +41,7 @@ static void a_conversion_keeps_the_file_system_at_any_power_cut(void **state)
             assert_false(data_disk_layout_read(&d.io, &l)); /* as 0.4.0 reads it */
             assert_true(data_disk_layout_read_half(&d.io, &l, &half, id));
             assert_string_equal(id, before.id);
-            assert_true(half.whole && half.partner < 0);
+            assert_true(half.whole && half.partner < 0 && !half.dirty);
             assert_int_equal(half.size_bytes, (data.last + 1 - data.first) * sector);
             assert_int_equal(data_disk_layout_half_data(&d.io, &l).first, data.first);
             assert_int_equal(l.partition.last, data.last);
@@ -124,12 +124,22 @@ static void no_half_and_no_copy_from_before_is_mounted_as_a_plain_disk(void **st
 
 static const struct json selector;
 static const struct mirror_record no_record,
-    both = {{{"a", "A", &selector, 0, MIRROR_CURRENT}, {"b", "B", &selector, 1, MIRROR_CURRENT}},
-            1};
-static const struct mirror_half half_a = {
-    .id = "a", .number = 0, .partner = 1, .whole = true, .events = 9, .time_s = 100};
-static const struct mirror_half half_b = {
-    .id = "b", .number = 1, .partner = 0, .whole = true, .events = 9, .time_s = 100};
+    both = {
+        {{"a", "A", &selector, 0, MIRROR_CURRENT}, {"b", "B", &selector, 1, MIRROR_CURRENT}}, 1, 1};
+static const struct mirror_half half_a = {.id = "a",
+                                          .number = 0,
+                                          .partner = 1,
+                                          .unused_number = 2,
+                                          .whole = true,
+                                          .events = 9,
+                                          .time_s = 100};
+static const struct mirror_half half_b = {.id = "b",
+                                          .number = 1,
+                                          .partner = 0,
+                                          .unused_number = 2,
+                                          .whole = true,
+                                          .events = 9,
+                                          .time_s = 100};
 
 static void an_old_image_or_a_copy_of_a_half_is_not_assembled(void **state)
 {
@@ -137,30 +147,92 @@ static void an_old_image_or_a_copy_of_a_half_is_not_assembled(void **state)
     struct mirror_disk disks[] = {{"A", &selector, &half_a, false, false},
                                   {"B", &selector, &old, false, false}};
     (void)state;
-    assert_non_null(mirror_plan_start(&both, disks, 2, false, true).other);
+    assert_non_null(mirror_plan_start(&both, disks, 2, true).other);
     old.time_s--;
-    assert_int_equal(mirror_plan_start(&both, disks, 2, false, true).step, MIRROR_STEP_ASK);
+    assert_int_equal(mirror_plan_start(&both, disks, 2, true).step, MIRROR_STEP_ASK);
     old.events -= 2;
-    assert_int_equal(mirror_plan_start(&both, disks, 2, false, true).step, MIRROR_STEP_ASK);
+    assert_int_equal(mirror_plan_start(&both, disks, 2, true).step, MIRROR_STEP_ASK);
     old = half_b;
     disks[1].serial = "COPY";
-    const struct mirror_plan p = mirror_plan_start(&both, disks, 2, false, true);
+    const struct mirror_plan p = mirror_plan_start(&both, disks, 2, true);
     assert_true(p.source == disks && !p.other && p.lost == &both.members[1]);
-    assert_int_equal(mirror_plan_start(&both, disks + 1, 1, false, true).step, MIRROR_STEP_ASK);
+    assert_int_equal(mirror_plan_start(&both, disks + 1, 1, true).step, MIRROR_STEP_ASK);
 }
 
 static void a_half_that_is_alone_needs_the_record_or_the_owner(void **state)
 {
-    const struct mirror_disk disk = {"A", &selector, &half_a, false, false};
+    struct mirror_disk disk = {"A", &selector, &half_a, false, false};
     (void)state;
-    assert_int_equal(mirror_plan_start(&both, &disk, 1, false, false).step, MIRROR_STEP_WAIT);
-    struct mirror_plan p = mirror_plan_start(&both, &disk, 1, false, true);
+    assert_int_equal(mirror_plan_start(&both, &disk, 1, false).step, MIRROR_STEP_WAIT);
+    struct mirror_plan p = mirror_plan_start(&both, &disk, 1, true);
     assert_true(p.source && !p.may_be_old && p.record.members[1].state == MIRROR_OUT);
     const struct mirror_record unrecorded = p.record; /* the other has been rebuilt since */
-    assert_non_null(mirror_plan_start(&unrecorded, &disk, 1, false, true).lost);
-    assert_int_equal(mirror_plan_start(&no_record, &disk, 1, false, true).step, MIRROR_STEP_ASK);
-    p = mirror_plan_start(&no_record, &disk, 1, true, true);
+    assert_non_null(mirror_plan_start(&unrecorded, &disk, 1, true).lost);
+    assert_int_equal(mirror_plan_start(&no_record, &disk, 1, true).step, MIRROR_STEP_ASK);
+    disk.chosen = true;
+    p = mirror_plan_start(&no_record, &disk, 1, true);
     assert_true(p.source && p.may_be_old);
+}
+
+static void halves_that_are_one_update_apart_start_from_the_later_one(void **state)
+{
+    struct mirror_half later = half_b;
+    const struct mirror_disk disks[] = {{"A", &selector, &half_a, false, false},
+                                        {"B", &selector, &later, false, false}};
+    (void)state;
+    later.time_s++;
+    for (later.events = 8; later.events <= 10; later.events += 2) {
+        const struct mirror_plan p = mirror_plan_start(&both, disks, 2, true);
+        assert_true(p.source == disks + 1 && !p.other);
+    }
+}
+
+static void a_member_that_is_newer_than_the_mounted_image_is_not_overwritten(void **state)
+{
+    struct mirror_half returned = half_b;
+    const struct mirror_disk alone = {"A", &selector, &half_a, false, false},
+                             spare = {"B", &selector, &returned, false, false};
+    const struct mirror_record r = mirror_plan_start(&both, &alone, 1, true).record;
+    const struct mirror_array array = {
+        {MIRROR_CURRENT}, {&selector, &selector}, true, &half_a, &spare};
+    (void)state;
+    assert_int_equal(mirror_plan_next(&r, &array).step, MIRROR_STEP_ADD);
+    returned.time_s++;
+    assert_int_equal(mirror_plan_next(&r, &array).step, MIRROR_STEP_ASK);
+}
+
+static void both_halves_are_imported_without_a_copy(void **state)
+{
+    const struct mirror_disk disks[] = {{"A", &selector, &half_a, false, false},
+                                        {"B", &selector, &half_b, false, false}};
+    (void)state;
+    const struct mirror_plan p = mirror_plan_start(&no_record, disks, 2, true);
+    assert_true(p.other && !p.same_record && !p.may_be_old);
+    assert_true(mirror_plan_start(&p.record, disks, 2, false).same_record);
+}
+
+static void only_its_own_code_erases_a_disk_and_none_an_existing_disk(void **state)
+{
+    const struct data_disk_candidate disk = {.path = "", .model = "", .serial = "", .wwid = ""};
+    const struct data_disk_inspection found = {.content = DATA_DISK_FOREIGN};
+    char code[DATA_DISK_WIPE_CODE_BYTES];
+    struct data_disk_request r = {.name = "",
+                                  .machine_id = "",
+                                  .key = "mirror_wipe",
+                                  .wipe = code,
+                                  .import = "",
+                                  .bound_id = "",
+                                  .former_id = ""};
+    (void)state;
+    data_disk_wipe_code(&disk, &found, &r, code);
+    r.key = NULL;
+    assert_int_equal(data_disk_decide(&disk, &found, false, &r).action, DATA_DISK_REFUSE);
+    data_disk_wipe_code(&disk, &found, &r, code);
+    assert_int_equal(data_disk_decide(&disk, &found, false, &r).action, DATA_DISK_FORMAT);
+    r.existing = "photos";
+    const struct data_disk_decision d = data_disk_decide(&disk, &found, false, &r);
+    assert_true(d.action == DATA_DISK_REFUSE && !d.wipe_code[0] &&
+                strstr(d.refusal.text, "photos"));
 }
 
 static void a_write_protected_half_is_left_out(void **state)
@@ -168,7 +240,7 @@ static void a_write_protected_half_is_left_out(void **state)
     const struct mirror_disk disks[] = {{"A", &selector, &half_a, true, false},
                                         {"B", &selector, &half_b, false, false}};
     (void)state;
-    const struct mirror_plan p = mirror_plan_start(&both, disks, 2, false, true);
+    const struct mirror_plan p = mirror_plan_start(&both, disks, 2, true);
     assert_true(p.source == disks + 1 && !p.other && p.lost == both.members);
 }
 
@@ -182,6 +254,10 @@ int main(void)
         cmocka_unit_test(no_half_and_no_copy_from_before_is_mounted_as_a_plain_disk),
         cmocka_unit_test(an_old_image_or_a_copy_of_a_half_is_not_assembled),
         cmocka_unit_test(a_half_that_is_alone_needs_the_record_or_the_owner),
+        cmocka_unit_test(halves_that_are_one_update_apart_start_from_the_later_one),
+        cmocka_unit_test(a_member_that_is_newer_than_the_mounted_image_is_not_overwritten),
+        cmocka_unit_test(both_halves_are_imported_without_a_copy),
+        cmocka_unit_test(only_its_own_code_erases_a_disk_and_none_an_existing_disk),
         cmocka_unit_test(a_write_protected_half_is_left_out),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
