@@ -253,6 +253,7 @@ def the_owner_goes_back_to_the_other_half(m: Mirrored) -> None:
     m.detach("a")
     m.plug("a")
     m.set_disks(bulk={"disk": {"serial": SERIALS["a"]}, "mirror": None})
+    m.node.wait_disk("bulk", "Refused", "has the current data")
     m.use_only_half()
     m.new_pod()
     m.check_data("first second third fourth fifth")
@@ -403,11 +404,13 @@ def both_halves_are_imported_without_a_copy(m: Mirrored) -> None:
     same(m.disk("moved-2").partitions(), before)
 
 
-def a_working_member_is_replaced(m: Mirrored) -> None:
+def a_working_member_is_replaced_and_the_other_removed(m: Mirrored) -> None:
     m.disk("new", SMALL_MIB)
     m.attach("new", "new")
     m.set_disks(moved={"disk": {"serial": "new"}})
     m.node.until(lambda: m.wait_mirror("Synchronized", "moved"), lambda mirror: "new" in [member["serial"] for member in mirror["members"]])
+    m.set_disks(moved={"mirror": None})
+    m.node.until(lambda: m.host("cat /proc/mdstat"), lambda arrays: arrays.count("[2/1]") == 1)
     m.stop()
     same(run("debugfs", "-R", "cat note", f"{m.disk('new').path}?offset={MIB}"), "origin\n")
 
@@ -449,8 +452,8 @@ PARTS = {
     "halves": (MIRRORED, [a_new_data_disk_is_mirrored_at_once, one_half_boots_alone_and_the_other_then_waits,
                           the_owner_chooses_the_old_half_and_the_newer_is_kept, halves_that_were_both_current_and_ran_apart_wait,
                           the_rescue_page_opens_either_half, the_half_that_was_given_up_is_imported_after_a_reset]),
-    "faults": (MANY, [only_a_suitable_second_disk_causes_a_conversion, both_halves_are_imported_without_a_copy, a_working_member_is_replaced,
-                      one_bad_half_keeps_no_mirror_from_mounting, a_check_that_stops_early_does_not_count,
+    "faults": (MANY, [only_a_suitable_second_disk_causes_a_conversion, both_halves_are_imported_without_a_copy,
+                      a_working_member_is_replaced_and_the_other_removed, one_bad_half_keeps_no_mirror_from_mounting, a_check_that_stops_early_does_not_count,
                       a_read_error_of_the_only_half_is_reported]),
 }
 

@@ -95,7 +95,7 @@ static bool runs_with(const struct mirror_record *r, const struct mirror_disk *s
         return false;
     if (!other->half->whole)
         return !source->half->dirty && is_recorded_as(r, other, MIRROR_REBUILDING);
-    return mirror_record_exists(r) ? is_trusted(r, other) : other->selector != NULL;
+    return mirror_record_exists(r) || other->selector;
 }
 
 static void note_parting(struct mirror_record *r, const struct mirror_half *remaining)
@@ -133,13 +133,16 @@ static struct mirror_plan assemble(const struct mirror_record *r, const struct m
         p.same_record = own;
         return p;
     }
-    if (!own && partner && is_as_new(source->half, partner->half))
+    const bool ran_together = partner && is_as_new(source->half, partner->half);
+    p.same_record = is_known_alone;
+    if (!own && ran_together)
         *member = member_of(partner, MIRROR_OUT);
     if (!is_known_alone)
         note_parting(&p.record, source->half->partner >= 0 ? source->half : NULL);
     const bool was_in_use = member->state == MIRROR_REBUILDING ||
                             (member->id && source->half->partner == member->number);
-    if (member->state == MIRROR_CURRENT || (was_in_use && !partner))
+    const bool is_sound = ran_together && !partner->read_only;
+    if ((member->state == MIRROR_CURRENT && !is_sound) || (was_in_use && !partner))
         p.lost = &r->members[at];
     member->state = MIRROR_OUT;
     return p;

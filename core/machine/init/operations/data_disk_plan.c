@@ -97,7 +97,7 @@ static void list_disks(struct data_disk *d)
         const char *dir = link ? *sysfs_list(a, link) : NULL;
         if (!disks || !path || !dir || disk_is_remote(dir) || str_starts(str_of(name), STR("sr")))
             continue;
-        disks[count] = (struct data_disk_candidate){
+        disks[count++] = (struct data_disk_candidate){
             .path = path,
             .model = json_path_cstr(j, "model"),
             .serial = json_path_cstr(j, "serial"),
@@ -105,16 +105,40 @@ static void list_disks(struct data_disk *d)
             .size_bytes = (uint64_t)json_path_i64(j, "sizeBytes", 0),
             .is_system = json_path_bool(j, "system", false) || cstr_eq(path, boot),
             .read_only = json_path_bool(j, "readOnly", false)};
-        read_id(a, &disks[count++]);
     }
     d->machine = (struct data_disk_candidates){disks, count};
 }
 
-void data_disk_list(struct data_disk *d)
+static bool may_be_own(struct data_disk *d, const struct data_disk_candidate *c)
+{
+    for (size_t i = 0; i < MIRROR_MEMBERS; i++)
+        if (d->record.mirror.members[i].id && cstr_eq(d->record.mirror.members[i].serial, c->serial))
+            return true;
+    return data_disk_selects(d, json_get(d->config, "disk"), c) || data_disk_selects(d, json_get(d->config, "mirror"), c);
+}
+
+static void read_disks(struct data_disk *d, bool all)
 {
     if (!d->machine.disks)
         list_disks(d);
+    for (size_t i = 0; i < d->machine.count; i++) {
+        struct data_disk_candidate *c = &d->machine.disks[i];
+        if (!c->is_read && (all || may_be_own(d, c))) {
+            read_id(d->call->arena, c);
+            c->is_read = true;
+        }
+    }
     find_owners(d);
+}
+
+void data_disk_list(struct data_disk *d)
+{
+    read_disks(d, true);
+}
+
+void data_disk_list_own(struct data_disk *d)
+{
+    read_disks(d, false);
 }
 
 bool data_disk_selects(struct data_disk *d, const struct json *selector,

@@ -113,6 +113,8 @@ int data_disk_record_mirror(struct data_disk *d, struct err *err) MUST_CHECK;
 void data_disk_plan(struct data_disk *d, bool locked);
 /* Fills d->machine, unless it has been read. */
 void data_disk_list(struct data_disk *d);
+/* The same, but wakes only the disks that are selected, or have a member's serial number. */
+void data_disk_list_own(struct data_disk *d);
 /* Of the configuration, with links resolved. */
 bool data_disk_selects(struct data_disk *d, const struct json *selector,
                        const struct data_disk_candidate *disk);

@@ -96,7 +96,7 @@ const char *mirror_find_obstacle(struct data_disk *d, const char *path)
     const struct json *selector = json_get(d->config, "mirror");
     const struct data_disk_candidate *found = NULL;
     size_t count = 0;
-    data_disk_list(d);
+    data_disk_list_own(d);
     for (size_t i = 0; i < d->machine.count; i++) {
         const struct data_disk_candidate *c = &d->machine.disks[i];
         if (!cstr_eq(c->path, path) && data_disk_selects(d, selector, c)) {
@@ -233,7 +233,7 @@ static void assign_selectors(struct view *v)
     for (size_t i = 0; i < MIRROR_MEMBERS; i++) {
         if (selectors[i] || !v->paths[i])
             continue;
-        data_disk_list(d);
+        data_disk_list_own(d);
         for (size_t k = 0; k < d->machine.count; k++)
             if (cstr_eq(d->machine.disks[k].path, v->paths[i]))
                 selectors[i] =
@@ -294,7 +294,7 @@ static size_t select_spare(struct view *v, const struct json *selector, bool is_
 {
     struct data_disk *d = v->d;
     size_t count = 0;
-    data_disk_list(d);
+    data_disk_list_own(d);
     for (const struct data_disk_candidate *c = d->machine.disks;
          c < d->machine.disks + d->machine.count; c++) {
         const struct mirror_disk disk = disk_of(d, c, selector);
@@ -488,8 +488,10 @@ const char *mirror_plan_mounted(struct data_disk *d, bool locked)
     if (v.broken)
         return BROKEN;
     const int kept = d->mirror.plan.kept;
-    if (kept < 0)
+    if (kept < 0) {
+        take_plan(d, d->mirror.plan);
         return "no selector selects a current half of its mirror";
+    }
     const struct json *selector =
         json_get(d->config, keys[v.array.selectors[kept] == json_get(d->config, keys[0])]);
     const bool is_vacant = selector && (!v.paths[!kept] || !v.array.selectors[!kept]);
@@ -602,6 +604,12 @@ static bool find_halves(struct data_disk *d, const char *id, struct halves *h)
     return selected;
 }
 
+static bool is_current(const struct mirror_record *r, const struct mirror_disk *disk)
+{
+    const struct mirror_member *member = mirror_record_find(r, disk);
+    return member && member->state == MIRROR_CURRENT;
+}
+
 static void ask_about_halves(struct data_disk *d, const struct halves *h)
 {
     struct arena *a = d->call->arena;
@@ -610,7 +618,7 @@ static void ask_about_halves(struct data_disk *d, const struct halves *h)
     for (size_t i = 0; i < h->count && choices; i++) {
         const struct mirror_disk *disk = &h->disks[i];
         const char *path = h->candidates[i]->path;
-        struct json *member = report_member(d, disk->selector, path, disk->serial, "Stale");
+        struct json *member = report_member(d, disk->selector, path, disk->serial, is_current(h->record, disk) && !disk->selector ? "Current" : "Stale");
         char time[TIME_TEXT];
         time_format(disk->half->time_s * 1000000, time);
         json_set_cstr(a, member, "message",
@@ -700,15 +708,11 @@ static void offer_import(struct data_disk *d, const struct data_disk_candidate *
                      d->decision.wipe_code);
 }
 
-void mirror_plan_unmounted(struct data_disk *d)
+static void plan_stopped(struct data_disk *d)
 {
     const char *import = json_path_cstr(d->config, "import");
     const char *const ids[] = {d->record.id, import, d->record.former_id};
     struct halves h;
-    struct view v;
-    if (read_array(&v, d) && plan_running(&v))
-        return;
-    data_disk_list(d);
     for (size_t i = 0; i < sizeof ids / sizeof ids[0]; i++) {
         if (ids[i][0] && find_halves(d, ids[i], &h)) {
             plan_start(d, &h);
@@ -721,4 +725,44 @@ void mirror_plan_unmounted(struct data_disk *d)
         if (c->half && !c->owner && data_disk_selects(d, json_get(d->config, "mirror"), c))
             offer_import(d, c);
     }
+}
+
+/* Any other advice would lead away from it. */
+static void point_to_current(struct data_disk *d, const char *path, const char *serial)
+{
+    struct arena *a = d->call->arena;
+    const char *rest = json_path_cstr(d->status, "message");
+    const char *message = arena_printf(a, "%s%s%s has the current data. Select it with `disk` or `mirror`. Otherwise: %s", path,
+                                       serial[0] ? " with the serial " : "", serial, rest);
+    if (message && rest[0] && !d->step)
+        json_set_cstr(a, d->status, "message", message);
+}
+
+void mirror_plan_unmounted(struct data_disk *d)
+{
+    const struct mirror_record *r = &d->record.mirror;
+    struct halves h;
+    struct view v;
+    if (read_array(&v, d) && plan_running(&v))
+        return;
+    const char *path = NULL, *serial = NULL;
+    for (size_t i = 0; i < MIRROR_MEMBERS; i++) {
+        if (v.array.states[i] == MIRROR_CURRENT) {
+            path = v.paths[i];
+            serial = r->members[i].serial;
+        }
+    }
+    data_disk_list(d);
+    find_halves(d, d->record.id, &h);
+    bool is_selected = false;
+    for (size_t i = 0; i < h.count; i++) {
+        if (!is_current(r, &h.disks[i]))
+            continue;
+        is_selected |= h.disks[i].selector != NULL;
+        path = h.candidates[i]->path;
+        serial = h.disks[i].serial;
+    }
+    plan_stopped(d);
+    if (path && !is_selected)
+        point_to_current(d, path, serial);
 }

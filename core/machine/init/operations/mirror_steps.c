@@ -4,6 +4,7 @@
  * no member current that has missed a write because of a step.
  */
 #include <stdio.h>
+#include <sys/sysmacros.h>
 
 #include "drivers/boot/device_links.h"
 #include "drivers/boot/ext4_tools.h"
@@ -184,9 +185,11 @@ static int remove_other(struct data_disk *d, struct err *err)
 {
     const struct data_disk_mirror *m = &d->mirror;
     const dev_t other = m->devices[!m->plan.kept];
-    struct md_member kept;
+    struct md_member kept = {0};
     int rc = md_get_member(m->array, m->plan.record.members[m->plan.kept].number, &kept, err);
-    if (rc == 0 && !kept.in_sync)
+    /* An idle array does not notice that a member has been disconnected. */
+    const char *link = arena_printf(d->call->arena, "/sys/dev/block/%u:%u", major(kept.device), minor(kept.device));
+    if (rc == 0 && (!kept.in_sync || !link || !*sysfs_list(d->call->arena, link)))
         return err_set(err, E_BUSY, "the disks have changed");
     if (rc < 0 || (rc = data_disk_record_mirror(d, err)) < 0)
         return rc;

@@ -183,7 +183,7 @@ static void halves_that_are_one_update_apart_start_from_the_later_one(void **sta
     later.time_s++;
     for (later.events = 8; later.events <= 10; later.events += 2) {
         const struct mirror_plan p = mirror_plan_start(&both, disks, 2, true);
-        assert_true(p.source == disks + 1 && !p.other);
+        assert_true(p.source == disks + 1 && !p.other && !p.lost);
     }
 }
 
@@ -199,6 +199,27 @@ static void a_member_that_is_newer_than_the_mounted_image_is_not_overwritten(voi
     assert_int_equal(mirror_plan_next(&r, &array).step, MIRROR_STEP_ADD);
     returned.time_s++;
     assert_int_equal(mirror_plan_next(&r, &array).step, MIRROR_STEP_ASK);
+}
+
+static void a_degraded_mirror_starts_at_once_and_writes_no_record(void **state)
+{
+    struct mirror_half half = half_a;
+    const struct mirror_disk disk = {"A", &selector, &half, false, false};
+    (void)state;
+    const struct mirror_plan first = mirror_plan_start(&both, &disk, 1, true);
+    assert_false(first.same_record);
+    half.partner = -1;
+    assert_true(mirror_plan_start(&first.record, &disk, 1, false).same_record);
+}
+
+static void a_finished_rebuild_counts_before_it_is_recorded(void **state)
+{
+    const struct mirror_disk disks[] = {{"A", &selector, &half_a, false, false},
+                                        {"B", &selector, &half_b, false, false}};
+    struct mirror_record r = both;
+    (void)state;
+    r.members[1].state = MIRROR_REBUILDING;
+    assert_non_null(mirror_plan_start(&r, disks, 2, true).other);
 }
 
 static void both_halves_are_imported_without_a_copy(void **state)
@@ -256,6 +277,8 @@ int main(void)
         cmocka_unit_test(a_half_that_is_alone_needs_the_record_or_the_owner),
         cmocka_unit_test(halves_that_are_one_update_apart_start_from_the_later_one),
         cmocka_unit_test(a_member_that_is_newer_than_the_mounted_image_is_not_overwritten),
+        cmocka_unit_test(a_degraded_mirror_starts_at_once_and_writes_no_record),
+        cmocka_unit_test(a_finished_rebuild_counts_before_it_is_recorded),
         cmocka_unit_test(both_halves_are_imported_without_a_copy),
         cmocka_unit_test(only_its_own_code_erases_a_disk_and_none_an_existing_disk),
         cmocka_unit_test(a_write_protected_half_is_left_out),
