@@ -355,7 +355,8 @@ static void start(int chosen, int late)
                 w.disks[source].half.unused_number == 1 || has_witness(source),
             "a half vouches for itself");
     for (size_t i = 0; p.same_record && i < MIRROR_MEMBERS; i++)
-        require(p.record.members[i].state == w.machine->record.members[i].state, "a change of the record is not stored");
+        require(p.record.members[i].state == w.machine->record.members[i].state,
+                "a change of the record is not stored");
     if (!p.same_record)
         store(p.record);
     w.disguised |= w.rolled_back && !at_home;

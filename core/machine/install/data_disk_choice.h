@@ -28,7 +28,7 @@ struct data_disk_candidate {
     const char *path, *model, *serial, *wwid;
     uint64_t size_bytes;
     bool is_system, read_only;
-    bool is_read; /* otherwise the rest is empty */
+    bool is_read;                   /* otherwise the rest is empty */
     char id[GPT_GUID_TEXT];         /* if it is formatted, or a half; else "" */
     const struct mirror_half *half; /* or NULL */
     const char *owner;              /* another configured name that is bound to it; or NULL */

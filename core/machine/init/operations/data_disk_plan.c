@@ -112,9 +112,11 @@ static void list_disks(struct data_disk *d)
 static bool may_be_own(struct data_disk *d, const struct data_disk_candidate *c)
 {
     for (size_t i = 0; i < MIRROR_MEMBERS; i++)
-        if (d->record.mirror.members[i].id && cstr_eq(d->record.mirror.members[i].serial, c->serial))
+        if (d->record.mirror.members[i].id &&
+            cstr_eq(d->record.mirror.members[i].serial, c->serial))
             return true;
-    return data_disk_selects(d, json_get(d->config, "disk"), c) || data_disk_selects(d, json_get(d->config, "mirror"), c);
+    return data_disk_selects(d, json_get(d->config, "disk"), c) ||
+           data_disk_selects(d, json_get(d->config, "mirror"), c);
 }
 
 static void read_disks(struct data_disk *d, bool all)
@@ -153,11 +155,11 @@ bool data_disk_selects(struct data_disk *d, const struct json *selector,
 
 const char *data_disk_find_existing(struct data_disk *d, const struct data_disk_candidate *disk)
 {
-    const struct json *contents = json_first(d->existing) ? disk_contents_list(d->call) : NULL;
+    const struct json *contents =
+        json_first(d->existing) ? disk_contents_list(d->call, sysfs_name(disk->path)) : NULL;
     for (const struct json *found = json_first(contents); found; found = found->next)
         for (const struct json *entry = json_first(d->existing); entry; entry = entry->next)
-            if (cstr_eq(json_path_cstr(found, "disk"), sysfs_name(disk->path)) &&
-                existing_disk_selects(entry, found))
+            if (existing_disk_selects(entry, found))
                 return entry->key.p;
     return NULL;
 }

@@ -34,7 +34,7 @@ static struct json *describe(struct arena *a, const struct json *disk, const cha
     return found;
 }
 
-struct json *disk_contents_list(struct operation_call *call)
+struct json *disk_contents_list(struct operation_call *call, const char *only)
 {
     struct arena *a = call->arena;
     struct json *contents = json_new(a, JSON_ARRAY);
@@ -44,6 +44,8 @@ struct json *disk_contents_list(struct operation_call *call)
     for (const struct json *d = json_first(inventory_disks(a, "", data.st_dev)); d; d = d->next) {
         const char *name = json_path_cstr(d, "name"),
                    *link = arena_printf(a, "/sys/block/%s", name);
+        if (only && !cstr_eq(name, only))
+            continue;
         const char *dir = link ? *sysfs_list(a, link) : NULL;
         const char *pattern = dir ? arena_printf(a, "%s/%s*", dir, name) : NULL;
         if (!pattern || disk_is_remote(dir) || str_starts(str_of(name), STR("sr")) ||
@@ -61,7 +63,7 @@ struct json *disk_contents_list(struct operation_call *call)
 int operation_disk_contents(struct operation_call *call, struct err *err)
 {
     (void)err;
-    struct json *contents = disk_contents_list(call);
+    struct json *contents = disk_contents_list(call, NULL);
     while (json_count(contents) > INVENTORY_DEVICES_MAX)
         json_remove_at(contents, INVENTORY_DEVICES_MAX);
     json_set(call->arena, call->result, "contents", contents);

@@ -107,13 +107,13 @@ static const struct json *choose(struct existing_disk *d, const struct json *bin
                                  struct err *err)
 {
     if (!d->contents)
-        d->contents = disk_contents_list(d->call);
+        d->contents = disk_contents_list(d->call, NULL);
     const struct json *found = existing_disk_choose(d->contents, d->entry, binding, err);
     if (!found || d->settled || existing_disk_is_bound(d->entry, binding))
         return found;
     disk_search_settle(d->call->arena);
     d->settled = true;
-    d->contents = disk_contents_list(d->call);
+    d->contents = disk_contents_list(d->call, NULL);
     return existing_disk_choose(d->contents, d->entry, binding, err);
 }
 

@@ -10,7 +10,7 @@ int operation_disk_contents(struct operation_call *call, struct err *err) MUST_C
  * status.existingDisks. While all are mounted, no disk is read. */
 int operation_existing_disks(struct operation_call *call, struct err *err) MUST_CHECK;
 
-/* What the first one lists, without a limit. */
-struct json *disk_contents_list(struct operation_call *call);
+/* What the first one lists, without a limit. only: the name of the one disk to read; or NULL. */
+struct json *disk_contents_list(struct operation_call *call, const char *only);
 
 #endif

@@ -618,7 +618,9 @@ static void ask_about_halves(struct data_disk *d, const struct halves *h)
     for (size_t i = 0; i < h->count && choices; i++) {
         const struct mirror_disk *disk = &h->disks[i];
         const char *path = h->candidates[i]->path;
-        struct json *member = report_member(d, disk->selector, path, disk->serial, is_current(h->record, disk) && !disk->selector ? "Current" : "Stale");
+        struct json *member =
+            report_member(d, disk->selector, path, disk->serial,
+                          is_current(h->record, disk) && !disk->selector ? "Current" : "Stale");
         char time[TIME_TEXT];
         time_format(disk->half->time_s * 1000000, time);
         json_set_cstr(a, member, "message",
@@ -732,8 +734,9 @@ static void point_to_current(struct data_disk *d, const char *path, const char *
 {
     struct arena *a = d->call->arena;
     const char *rest = json_path_cstr(d->status, "message");
-    const char *message = arena_printf(a, "%s%s%s has the current data. Select it with `disk` or `mirror`. Otherwise: %s", path,
-                                       serial[0] ? " with the serial " : "", serial, rest);
+    const char *message = arena_printf(
+        a, "%s%s%s has the current data. Select it with `disk` or `mirror`. Otherwise: %s", path,
+        serial[0] ? " with the serial " : "", serial, rest);
     if (message && rest[0] && !d->step)
         json_set_cstr(a, d->status, "message", message);
 }

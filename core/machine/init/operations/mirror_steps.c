@@ -188,7 +188,8 @@ static int remove_other(struct data_disk *d, struct err *err)
     struct md_member kept = {0};
     int rc = md_get_member(m->array, m->plan.record.members[m->plan.kept].number, &kept, err);
     /* An idle array does not notice that a member has been disconnected. */
-    const char *link = arena_printf(d->call->arena, "/sys/dev/block/%u:%u", major(kept.device), minor(kept.device));
+    const char *link = arena_printf(d->call->arena, "/sys/dev/block/%u:%u", major(kept.device),
+                                    minor(kept.device));
     if (rc == 0 && (!kept.in_sync || !link || !*sysfs_list(d->call->arena, link)))
         return err_set(err, E_BUSY, "the disks have changed");
     if (rc < 0 || (rc = data_disk_record_mirror(d, err)) < 0)
