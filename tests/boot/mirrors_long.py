@@ -110,11 +110,11 @@ class Mirrored(Machine):
         self.node.until(lambda: self.are_equal(one, other), bool)
 
     def cut_while_overwriting(self) -> None:
-        """At a moment at which a has more of a file than b, which is slow."""
+        """At a moment at which a has more of a file than b, which is slow. The limit delays no first request, so the file takes several."""
         word = os.urandom(8).hex()
-        self.sh("dd if=/dev/zero of=/v/database bs=64k count=8 conv=notrunc,fsync")
+        self.sh("dd if=/dev/zero of=/v/database bs=64k count=48 conv=notrunc,fsync")
         self.monitor("block_set_io_throttle b 0 0 400000 0 0 0")
-        self.sh(f"(for i in $(seq 1000); do yes {word}-$i | head -c 524288 >/tmp-block; "
+        self.sh(f"(for i in $(seq 1000); do yes {word}-$i | head -c 3145728 >/tmp-block; "
                 "dd if=/tmp-block of=/v/database bs=64k conv=notrunc,fsync; done) >/dev/null 2>&1 &")
 
         def stop_if_behind() -> bool:
