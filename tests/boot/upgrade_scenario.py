@@ -9,6 +9,7 @@ import ssl
 import subprocess
 import sys
 import time
+from datetime import datetime, timedelta, timezone
 from typing import Any
 
 import cluster
@@ -19,6 +20,8 @@ from control import certificates, expect
 NODE_S = 600  # for one node's part in a step, emulated, on a busy host
 DISRUPTIVE = ("Draining", "Rebooting", "Trial")
 MAX_PODS = 77
+APPLY = ("apply", "--server-side", "--validate=false", "-f-")
+ZONE = timezone(timedelta(hours=5, minutes=30), "Asia/Kolkata")  # it has no daylight saving
 # A write is appended to a file on the pod's volume and synced. The response names the pod.
 APP = """
 apiVersion: v1
@@ -76,6 +79,15 @@ spec:
 """
 
 
+def manifest(kind: str, name: str, spec: dict[str, Any]) -> str:
+    return json.dumps({"apiVersion": "machine.keelson.dev/v1alpha1", "kind": kind, "metadata": {"name": name}, "spec": spec})
+
+
+def window_from(start: datetime) -> dict[str, Any]:
+    local = start.astimezone(ZONE)
+    return {"days": [f"{local:%a}"], "start": f"{local:%H:%M}", "end": f"{local + timedelta(hours=6):%H:%M}", "timeZone": ZONE.tzname(None)}
+
+
 class IngressWriter(writers.Writer):
     def attempt(self, connection: http.client.HTTPConnection, number: int) -> str:
         connection.request("POST", f"/cgi-bin/append?{number}", b"")
@@ -96,6 +108,7 @@ class Scenario:
         self.old, self.new, self.bad = releases.current(), releases.newer(1), releases.newer(2)
         self.versions = dict.fromkeys(self.nodes, self.old)  # that the nodes must run
         self.upgrade_spec: dict[str, Any] = {}  # for every Upgrade
+        self.kept_upgrade = ""  # the name of one Upgrade that takes each release, as from Git
         self.bad_trial_s = 30 + 30 * nodes  # enough to get as far as the check that fails
         self.api_writers: list[writers.ApiWriter] = []
         self.ingress_writer: IngressWriter | None = None
@@ -118,8 +131,7 @@ class Scenario:
         return json.loads(self.kubectl("get", *words, "-o", "json"))
 
     def apply(self, kind: str, name: str, **spec: Any) -> None:
-        self.kubectl("apply", "--server-side", "--validate=false", "-f-", input=json.dumps(
-            {"apiVersion": "machine.keelson.dev/v1alpha1", "kind": kind, "metadata": {"name": name}, "spec": spec}))
+        self.kubectl(*APPLY, input=manifest(kind, name, spec))
 
     def follow(self, resource: str, name: str, final: tuple[str, ...]) -> list[Any]:
         """The statuses that were seen until a final phase. Fails if the message stays the same for too long."""
@@ -202,7 +214,7 @@ class Scenario:
 
     def run_upgrade(self, name: str, **spec: Any) -> tuple[Any, set[str]]:
         """Its last status, and the nodes that have rebooted."""
-        before = self.boot_ids()
+        before, name = self.boot_ids(), self.kept_upgrade or name
         self.apply("Upgrade", name, **{**self.upgrade_spec, **spec})
         seen = self.follow("upgrades", name, ("Succeeded", "Failed"))
         for status in seen:
@@ -211,10 +223,38 @@ class Scenario:
             expect(len(down) <= 1, f"several nodes are out of service: {phases}")
             expect(set(down) <= set(self.controls) or all(phases.get(n, "Upgraded") == "Upgraded" for n in self.controls),
                    f"a worker is before a control plane: {phases}")
+        if self.kept_upgrade:
+            self.check_outcome_for_git()
         for node in self.nodes:
             with open(os.path.join(self.cluster.dir, node, "console.log"), errors="replace") as f:
                 expect("Failed to rename" not in f.read(), f"systemd-boot could not count a boot of {node}")
         return seen[-1], {n for n, boot in self.boot_ids().items() if boot != before[n]}
+
+    def check_outcome_for_git(self) -> None:
+        upgrade = self.get("upgrade", self.kept_upgrade)
+        status = upgrade["status"]
+        true = {c["type"] for c in status["conditions"] if c["status"] == "True"}
+        expect(true == ({"Ready", "Complete"} if status["phase"] == "Succeeded" else {"Stalled", "Failed"})
+               and status["observedGeneration"] == upgrade["metadata"]["generation"], upgrade)
+
+    def upgrade_in_window(self) -> None:
+        """The window is first a day away, and is then moved to the next minute."""
+        def waits() -> None:
+            status = self.get("upgrade", self.kept_upgrade)["status"]
+            expect("waiting for spec.window" in status["message"] and datetime.fromisoformat(status["nextWindowTime"]) == opens, status)
+            expect([n["phase"] for n in status["nodes"]] == ["Staged"] * len(self.nodes) and "backup" not in status, status)
+
+        spec = {"version": self.new, "image": self.publish(self.new)}
+        opens = datetime.now(ZONE).replace(second=0, microsecond=0) + timedelta(days=1)
+        self.apply("Upgrade", self.kept_upgrade, **spec, window=window_from(opens))
+        cluster.retry(waits, NODE_S * len(self.nodes), pause=3)
+        said = self.cluster.kubectl(self.controls[0], *APPLY, input=manifest("Upgrade", self.kept_upgrade, {**spec, "version": self.bad}), check=False)
+        expect("immutable until the Upgrade has ended" in said, said)
+        opens = datetime.now(ZONE).replace(second=0, microsecond=0) + timedelta(minutes=1)
+        self.upgrade_spec["window"] = window_from(opens)
+        self.upgrade(spec["image"])
+        backup = self.get("backups.machine.keelson.dev", self.get("upgrade", self.kept_upgrade)["status"]["backup"])
+        expect(datetime.fromisoformat(backup["metadata"]["creationTimestamp"]) >= opens, f"it began before {opens}: {backup}")
 
     def upgrade(self, image: str = "") -> None:
         status, rebooted = self.run_upgrade("good", version=self.new, image=image or self.publish(self.new), trialSeconds=NODE_S // 2)
@@ -238,7 +278,17 @@ class Scenario:
                f"{status}; rebooted: {rebooted}")
         expect(cause in status["message"], f"it does not say why: {status['message']}")
         self.wait_healthy()
-        expect("NodeRolledBack" in self.kubectl("get", "events", "-A", "--field-selector=involvedObject.name=bad"), "no event")
+        expect("NodeRolledBack" in self.kubectl("get", "events", "-A", f"--field-selector=involvedObject.name={self.kept_upgrade or 'bad'}"), "no event")
+
+    def revert_bad_release(self) -> None:
+        node = self.nodes[0]
+        status, rebooted = self.run_upgrade("reverted", version=self.versions[node], nodeSelector={"matchLabels": {"kubernetes.io/hostname": node}})
+        expect(status["phase"] == "Succeeded" and not rebooted, f"{status}; rebooted: {rebooted}")
+
+    def check_shutdowns(self) -> None:
+        found = {m["metadata"]["name"]: [f["message"] for f in m["status"].get("findings", []) if f["reason"] in ("UncleanShutdown", "PowerLoss")]
+                 for m in self.get("nodemachines")["items"]}
+        expect(found == dict.fromkeys(self.nodes, []), found)
 
     def check_shutdowns(self) -> None:
         found = {m["metadata"]["name"]: [f["message"] for f in m["status"].get("findings", []) if f["reason"] in ("UncleanShutdown", "PowerLoss")]
