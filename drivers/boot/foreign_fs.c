@@ -7,6 +7,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -15,6 +16,8 @@
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/boot/disks.h"
 #include "lib/base/str.h"
+
+#define INSPECTION_DIR "/run/ntfs"
 
 /* nouuid: pods may still hold the mount from before the disk was disconnected. */
 static const struct driver {
@@ -27,6 +30,17 @@ static const struct driver {
     {"ntfs", "ntfs3", "umask=0", "umask=0"},
 };
 
+/* The backports kernel has this one instead of ntfs3. */
+static const struct driver new_ntfs = {"ntfs", "ntfs", "umask=0", "umask=0,errors=remount-ro"};
+
+static bool has_new_ntfs(void)
+{
+    glob_t found = {0};
+    const bool has = glob("/lib/modules/*/ntfs.ko*", 0, NULL, &found) == 0;
+    globfree(&found);
+    return has;
+}
+
 static int mount_as(const struct driver *d, const char *device, const char *where, bool writable,
                     struct err *err)
 {
@@ -38,29 +52,16 @@ static int mount_as(const struct driver *d, const char *device, const char *wher
                    why.text);
 }
 
-/* False also if the file is shorter. */
-static bool read_start(int dir_fd, const char *name, char *start, size_t n)
-{
-    CLEANUP_FD const int fd = openat(dir_fd, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
-    return fd >= 0 && read(fd, start, n) == (ssize_t)n;
-}
-
 /* Windows resumes with what it had cached, which destroys the changes of others, and ntfs3 does not
- * look. The system volume has the memory image. On any other, the log still has version 2. */
-static int check_windows_is_off(const char *where, struct err *err)
+ * look. The system volume has the memory image. */
+static int check_windows_is_off(const char *image_path, struct err *err)
 {
-    enum { MAJOR_VERSION_AT = 28 };
-    char start[32];
-    CLEANUP_FD const int fd = open(where, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    bool hibernated = read_start(fd, "hiberfil.sys", start, sizeof start) &&
-                      str_eq_nocase(str_make(start, 4), STR("hibr"));
-    if (!read_start(fd, "$LogFile", start, sizeof start))
-        return err_set(err, E_IO, "cannot read its $LogFile. Run chkdsk on Windows");
-    hibernated |= memcmp(start, "RSTR", 4) == 0 && start[MAJOR_VERSION_AT] >= 2;
-    return hibernated ? err_set(err, E_CONFLICT,
-                                "Windows is hibernated, or has not released it. Shut Windows down "
-                                "without Fast Startup, or set writable: false")
-                      : 0;
+    char start[4];
+    CLEANUP_FD const int fd = open(image_path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    if (fd >= 0 && read(fd, start, sizeof start) == sizeof start &&
+        str_eq_nocase(str_make(start, sizeof start), STR("hibr")))
+        return err_set(err, E_CONFLICT, FOREIGN_FS_HIBERNATED);
+    return 0;
 }
 
 static int mount_read_only(const struct driver *d, int fd, const char *where, struct err *err)
@@ -78,13 +79,13 @@ static int mount_read_only(const struct driver *d, int fd, const char *where, st
 /* Not on the mount point, where a pod would get it. */
 static int inspect_ntfs(const struct driver *d, const char *device, struct err *err)
 {
-    static const char where[] = "/run/ntfs";
+    static const char where[] = INSPECTION_DIR;
     CLEANUP_FD const int fd = open(device, O_RDONLY | O_CLOEXEC);
     if (fd < 0 || (mkdir(where, 0700) < 0 && errno != EEXIST))
         return err_set_errno(err, "cannot inspect it");
     int rc = mount_read_only(d, fd, where, err);
     if (rc == 0)
-        rc = check_windows_is_off(where, err);
+        rc = check_windows_is_off(INSPECTION_DIR "/hiberfil.sys", err);
     while (disks_detach(where) == 0) /* also that of an attempt that was killed */
         ;
     return rc;
@@ -97,6 +98,8 @@ int foreign_fs_mount(const char *device, const char *type, const char *where, bo
     while (!cstr_eq(d->type, type))
         if (++d == drivers + sizeof drivers / sizeof drivers[0])
             return err_set(err, E_UNSUPPORTED, "%s cannot be mounted", type);
+    if (cstr_eq(type, "ntfs") && has_new_ntfs())
+        d = &new_ntfs;
     CLEANUP_FD int fd = open(device, O_RDONLY | O_EXCL | O_CLOEXEC);
     if (fd < 0 && errno == EBUSY)
         return err_set(err, E_CONFLICT,

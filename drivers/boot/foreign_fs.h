@@ -6,6 +6,10 @@
 
 #include "lib/base/err.h"
 
+#define FOREIGN_FS_HIBERNATED                                                                    \
+    "Windows is hibernated, or has not released it. Shut Windows down without Fast Startup, or " \
+    "set writable: false"
+
 /*
  * type: ext4, xfs, btrfs, exfat or ntfs. Unless it is writable, no byte of the device changes, and
  * a journal is not replayed. The device is claimed until the last mount of it is gone.

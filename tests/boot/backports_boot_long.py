@@ -13,7 +13,7 @@ sys.path.insert(0, str(HERE.parent / "lib"))
 import backports  # noqa: E402
 import steps  # noqa: E402
 
-LONG = "pod_drivers_long", "iso_long"
+LONG = "pod_drivers_long", "iso_long", "existing_disks_long"
 
 
 def passes(name: str) -> None:

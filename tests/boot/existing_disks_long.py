@@ -4,8 +4,11 @@
 
 import hashlib
 import os
+import re
+import struct
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / name) for name in ("lib", "docs")]
@@ -20,10 +23,13 @@ from waiting import retry  # noqa: E402
 
 PAGE = "docs/storage/existing-disks.md"
 FIVE = {"photos": "ext4", "xfs": "xfs", "btrfs": "btrfs", "exfat": "exfat", "ntfs": "ntfs"}
-OTHERS = ("twin1", "twin2", "pool1", "pool2", "asleep", "damaged")
+OTHERS = ("twin1", "twin2", "pool1", "pool2", "asleep", "damaged", "fast", "crashed", "dirty", "data", "half", "last")
+PARTITIONED = ("photos", "half", "last")
+FAILING = ("failing-xfs", "failing-ext4")
 REFUSED: dict[str, Object] = {
-    "twins": {"label": "Twin"}, "pool": {"label": "Pool"}, "asleep": {"label": "Asleep", "writable": True},
-    "damaged": {"label": "Damaged", "writable": True}}
+    "twins": {"label": "Twin"}, "pool": {"label": "Pool"}, "data": {"label": "KEELSON-DATA"}, "half": {"label": "Half"},
+    **{name: {"label": name.title(), "writable": True} for name in ("asleep", "damaged", "fast", "crashed", "dirty")}}
+POLL_S = 60  # core/machine/agent/existing_disks.c
 ABSENT = "is not mounted; see status.existingDisks"
 os.environ["LC_ALL"] = "C.UTF-8"
 
@@ -68,7 +74,7 @@ class Machine(Pc):
         same({name: self.digest(name) for name in self.digests}, self.digests)
 
     def probe(self, name: str) -> dict[str, str]:
-        said = run("blkid", "-p", "-d", "-o", "export", "-O", str(MIB * (name == "photos")), self.image(name))
+        said = run("blkid", "-p", "-d", "-o", "export", "-O", str(MIB * (name in PARTITIONED)), self.image(name))
         return {key.lower(): value for key, value in (line.split("=", 1) for line in said.splitlines()) if key in ("TYPE", "UUID", "LABEL")}
 
     def status(self, member: str, key: str) -> dict[str, Object]:
@@ -84,7 +90,12 @@ class Machine(Pc):
         self.api().patch("nodeconfiguration", "node1-existing-disks", {"spec": {"config": {"storage": {"existing_disks": {**five, **more}}}}})
 
     def start_pod(self, name: str, claim: str) -> None:
-        self.node.apply(pods.pod(name, volume={"persistentVolumeClaim": {"claimName": claim}}, nodeName="", securityContext={"runAsUser": 0}))
+        user = 1000 if claim in ("exfat", "ntfs") else 0
+        self.node.apply(pods.pod(name, volume={"persistentVolumeClaim": {"claimName": claim}}, nodeName="", securityContext={"runAsUser": user}))
+
+    def count_reads(self, name: str) -> int:
+        said = run(Path(cluster.TOP, "qemu/monitor"), "qmp", "human-monitor-command", "command-line=info blockstats", cwd=self.dir)
+        return int(re.findall(f"{name}: .*?rd_operations=(\\d+)", said)[0])
 
     def wait_restarted(self, name: str, count: int) -> None:
         self.node.until(lambda: self.node.get("pod", name)["status"]["containerStatuses"][0], lambda c: c["restartCount"] >= count and c["ready"])
@@ -93,6 +104,26 @@ class Machine(Pc):
         volume, claim = (self.node.get(kind, "photos")["spec"] for kind in ("pv", "pvc"))
         self.node.apply(pods.thing("PersistentVolume", name, spec={**volume, "claimRef": {"namespace": "default", "name": name}, "local": {"path": path}}),
                         pods.thing("PersistentVolumeClaim", name, spec={**claim, "volumeName": name}))
+
+
+def write_at(image: Path, offset: int, content: bytes) -> None:
+    with image.open("r+b") as f:
+        f.seek(offset)
+        f.write(content)
+
+
+def leave_log_in_use(image: Path, version: tuple[int, int]) -> None:
+    """The start of a restart page, as Windows leaves it. mkntfs fills the log with ones."""
+    header = struct.pack("<4sHHQIIHhh", b"RSTR", 30, 9, 0, 4096, 4096, 48, version[1], version[0])
+    write_at(image, image.read_bytes().index(b"\xff" * (128 << 10)), header.ljust(48, b"\0") + struct.pack("<QHHHH", 1, 1, 0xFFFF, 0, 0))
+
+
+def make_raid_members(m: Machine) -> None:
+    """Both disks end with md's metadata 1.0. On `last`, it is that of the second partition."""
+    for name, table in ("half", "1M,8M\n"), ("last", "1M,8M\n9M,\n"):
+        run("sfdisk", "-q", m.image(name, 16), input=f"label: dos\n{table}")
+        run("mkfs.ext4", "-qF", "-L", name.title(), "-E", f"offset={MIB}", m.image(name), "8M")
+        write_at(m.image(name), 16 * MIB - 8192, bytes.fromhex("fc4e2ba9"))
 
 
 def make_disks(m: Machine) -> None:
@@ -109,11 +140,19 @@ def make_disks(m: Machine) -> None:
         run("mkfs.exfat", "-L", label, m.image(name, 16))
         run("tune.exfat", "-I", f"0x{label.encode().hex()[:8]}", m.image(name))  # mkfs takes it from the time
     Disk(m.image("twin1")).copy("twin2")
-    for name, label in ("ntfs", "Bücher📷"), ("asleep", "Asleep"):
+    for name, label in ("ntfs", "Bücher📷"), *((name, name.title()) for name in ("asleep", "fast", "crashed", "dirty")):
         run("mkntfs", "-FQq", "-L", label, m.image(name, 16))
         run("ntfslabel", f"--new-serial={name.encode().hex():a<16}", m.image(name))
     (files / "hiberfil.sys").write_bytes(b"HIBR".ljust(8192, b"\0"))
     run("ntfscp", m.image("asleep"), files / "hiberfil.sys", "hiberfil.sys")
+    run("ntfscp", m.image("ntfs"), files / "old", "old")
+    leave_log_in_use(m.image("fast"), (2, 0))
+    leave_log_in_use(m.image("crashed"), (1, 1))
+    run("ntfsfix", m.image("dirty"))
+    make_raid_members(m)
+    run("mkfs.xfs", "-q", "-L", "failing-xfs", m.image("failing-xfs", 300))
+    run("mkfs.ext4", "-qF", "-L", "failing-ext4", m.image("failing-ext4", 16))
+    run("mkfs.ext4", "-qF", "-L", "KEELSON-DATA", m.image("data", 16))
     run("mkfs.ext4", "-qF", "-L", "Damaged", m.image("damaged", 16))
     run("debugfs", "-wR", "ssv state 3", m.image("damaged"))
 
@@ -124,12 +163,14 @@ def the_node_lists_what_blkid_finds_and_loads_no_driver(m: Machine) -> None:
     m.boot(*FIVE, *OTHERS)
     m.load_images("busybox")
     found = m.node.until(lambda: m.status("diskContents", "serial"), lambda found: len(found) == len(m.digests))
-    same({name: {key: found[name.upper()][key] for key in ("type", "uuid", "label")} for name in m.digests}, {name: m.probe(name) for name in m.digests})
+    same(found["LAST"]["type"], "linux_raid_member")
+    names = set(m.digests) - {"last"}
+    same({name: {key: found[name.upper()][key] for key in ("type", "uuid", "label")} for name in names}, {name: m.probe(name) for name in names})
     assert "Photos" in m.shell.run(PAGE, "1. Find the file system")
     m.node.apply(pods.pod("modules", nodeName="node1"))
     m.node.wait_running("modules")
     loaded = m.node.run("modules", "cut -d' ' -f1 /proc/modules").split()
-    assert "ext4" in loaded and not {"xfs", "btrfs", "exfat", "ntfs3"} & set(loaded), loaded
+    assert "ext4" in loaded and not {"xfs", "btrfs", "exfat", "ntfs", "ntfs3"} & set(loaded), loaded
 
 
 def a_pod_reads_the_disk_and_nothing_else(m: Machine) -> None:
@@ -156,7 +197,7 @@ def a_writable_mount_waits_for_the_pods_of_the_earlier_one(m: Machine) -> None:
 
 def all_five_are_written_and_what_is_unsafe_is_refused(m: Machine) -> None:
     m.digests = {name: m.digests[name] for name in OTHERS}
-    m.configure(True, **REFUSED)
+    m.configure(True, **REFUSED, last={"label": "Last"})
     for name in FIVE:
         if name != "photos":
             m.add_volume(name, f"/state/existing/{name}")
@@ -166,10 +207,16 @@ def all_five_are_written_and_what_is_unsafe_is_refused(m: Machine) -> None:
     for name in FIVE:
         m.node.wait_running(name)
         m.node.run(name, f"echo {name} >/v/Größe")
+    same(m.node.run("ntfs", "echo more >>/v/old; cat /v/old"), "from before\nmore\n")
     m.wait_disk("twins", "Refused", "both /dev/sd")
+    m.wait_disk("data", "Refused", "it is a data disk")
+    m.wait_disk("half", "Refused", "member of a RAID array")
+    m.wait_disk("last", "Ready")
     m.wait_disk("pool", "Refused", "on several devices")
-    m.wait_disk("asleep", "Refused", "Windows is hibernated", writable=True)
-    m.wait_disk("damaged", "Refused", "needs a check", writable=True)
+    for name in "asleep", "fast":
+        m.wait_disk(name, "Refused", "Windows is hibernated", writable=True)
+    for name in "damaged", "crashed", "dirty":
+        m.wait_disk(name, "Refused", "needs a check", writable=True)
     m.stop()
     m.check_untouched()
     run("e2fsck", "-fn", f"{m.image('photos')}?offset={MIB}")
@@ -196,7 +243,7 @@ def the_power_fails_while_all_five_are_dirty(m: Machine) -> None:
         m.wait_restarted(name, 1)
     retry(stop_dirty, 300)
     m.kill()
-    run("ntfsfix", m.image("ntfs"))  # sets the dirty flag, which ntfs3 clears at each fsync
+    run("ntfsfix", m.image("ntfs"))  # sets the dirty flag, which Linux clears when it syncs
     assert "scheduled for check" in says("ntfsls", m.image("ntfs"))
 
 
@@ -215,7 +262,8 @@ def while_they_are_absent_pods_wait(m: Machine) -> None:
 
 
 def read_only_mounts_leave_dirty_logs_as_they_are(m: Machine) -> None:
-    m.configure(False, twins={"serial": "TWIN2"}, asleep={"writable": False}, damaged={"writable": False})
+    m.configure(False, twins={"serial": "TWIN2"}, asleep={"writable": False}, damaged={"writable": False},
+                **{name: {"label": name, "writable": True} for name in FAILING})
     m.wait_disk("photos", "Missing")
     for name in FIVE:
         m.attach(name)
@@ -228,6 +276,16 @@ def read_only_mounts_leave_dirty_logs_as_they_are(m: Machine) -> None:
     same(m.wait_disk("twins", "Ready")["device"], m.status("diskContents", "serial")["TWIN2"]["device"])
     m.node.wait_running("waiting")
     m.node.wait_running("host-path")
+
+
+def entries_that_are_not_mounted_let_other_disks_sleep(m: Machine) -> None:
+    def sleeps_through_a_poll() -> None:
+        before = m.count_reads("twin1")
+        time.sleep(POLL_S + 5)
+        same(m.count_reads("twin1"), before)
+
+    m.wait_disk(FAILING[0], "Missing", writable=True)
+    retry(sleeps_through_a_poll, 600)
 
 
 def pulled_disks_return_and_no_copy_takes_their_place(m: Machine) -> None:
@@ -249,6 +307,21 @@ def pulled_disks_return_and_no_copy_takes_their_place(m: Machine) -> None:
     m.node.until(lambda: m.status("diskContents", "device").get(device, {}), lambda found: found.get("serial") == "PHOTOS")
 
 
+def file_systems_that_have_stopped_are_reported(m: Machine) -> None:
+    for name in FAILING:
+        m.attach(name)
+        m.add_volume(name, f"/state/existing/{name}")
+        m.start_pod(name, name)
+    for name in FAILING:
+        m.wait_disk(name, "Ready", writable=True)
+        m.node.wait_running(name)
+    for name in FAILING:
+        m.monitor(f"drive_del {name}")  # the disk stays, and fails each request
+        m.node.run(name, "! dd if=/dev/zero of=/v/file bs=4k count=1 conv=fsync 2>&1")
+    for name in FAILING:
+        m.wait_disk(name, "Failed", "the kernel has found errors", writable=True)
+
+
 def removed_disks_are_unmounted_and_unchanged(m: Machine) -> None:
     m.k("delete", "nodeconfiguration", "node1-existing-disks")
     m.node.until(lambda: m.status("existingDisks", "name"), lambda disks: not disks)
@@ -266,7 +339,8 @@ def main() -> int:
                 the_node_lists_what_blkid_finds_and_loads_no_driver, a_pod_reads_the_disk_and_nothing_else,
                 a_writable_mount_waits_for_the_pods_of_the_earlier_one, all_five_are_written_and_what_is_unsafe_is_refused,
                 the_power_fails_while_all_five_are_dirty, while_they_are_absent_pods_wait, read_only_mounts_leave_dirty_logs_as_they_are,
-                pulled_disks_return_and_no_copy_takes_their_place, removed_disks_are_unmounted_and_unchanged)):
+                entries_that_are_not_mounted_let_other_disks_sleep, pulled_disks_return_and_no_copy_takes_their_place,
+                file_systems_that_have_stopped_are_reported, removed_disks_are_unmounted_and_unchanged)):
             return 0
         print("".join(f"# {line}\n" for line in m.console().splitlines()[-40:]))
         return 1

@@ -1,8 +1,9 @@
 /*
  * Has the disks of `storage.existing_disks` mounted, and reports them in status.existingDisks. That
  * works without the API, at hotplug and at least every minute. Reading what the disks hold, for
- * status.diskContents, wakes them, so that happens only at the start and at hotplug. A node that
- * has only its system disk and has never had such an entry requests nothing.
+ * status.diskContents, wakes them, so that happens only at the start and at hotplug, and for an
+ * entry that is not mounted also in the minute after. A node that has only its system disk and has
+ * never had such an entry requests nothing.
  */
 #include "lib/base/backoff.h"
 #include "lib/base/limits.h"
@@ -21,6 +22,7 @@ struct job {
     struct loop_timer timer;
     struct backoff backoff;
     bool wanted, running, again;
+    bool unchanged; /* the next run only polls */
 };
 
 struct existing_disks {
@@ -35,6 +37,7 @@ struct existing_disks {
 static void run_in(struct job *j, int64_t delay_ms)
 {
     backoff_reset(&j->backoff);
+    j->unchanged = false;
     j->again = j->running;
     if (j->wanted && !j->running)
         loop_timer_set(j->part->options->loop, &j->timer, delay_ms);
@@ -48,19 +51,25 @@ static bool is_passing(int rc)
 static void finish(struct job *j, int rc, bool repeat)
 {
     j->running = false;
-    if (j->again || is_passing(rc))
+    if (j->again || is_passing(rc)) {
         run_in(j, j->again ? SETTLE_MS : BUSY_MS);
-    else if (repeat)
-        loop_timer_set(j->part->options->loop, &j->timer,
-                       backoff_next_exact(&j->backoff, BUSY_MS, POLL_MAX_MS));
+    } else if (repeat) {
+        const int64_t delay_ms = backoff_next_exact(&j->backoff, BUSY_MS, POLL_MAX_MS);
+        j->unchanged = rc == 0 && delay_ms == POLL_MAX_MS; /* a new disk may be slow to respond */
+        loop_timer_set(j->part->options->loop, &j->timer, delay_ms);
+    }
 }
 
 static void run(void *ctx)
 {
     struct job *j = ctx;
     const struct machine_operations *o = &j->part->options->operations;
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    struct json *arguments = json_new(&a, JSON_OBJECT);
+    json_set_bool(&a, arguments, "unchanged", j->unchanged);
     j->running = true;
-    if (o->request(o->self, j->operation, NULL, -1, j->done, j) < 0)
+    if (o->request(o->self, j->operation, arguments, -1, j->done, j) < 0)
         finish(j, -E_BUSY, true);
 }
 

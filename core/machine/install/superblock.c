@@ -7,6 +7,7 @@
 #include "lib/codec/utf8.h"
 
 #define MD_MAGIC "\xfc\x4e\x2b\xa9"
+#define MD_TYPE  "linux_raid_member"
 
 enum { EXT4_AT = 1024, BTRFS_AT = 64 << 10, BLOCK = 4096, HEAD_BYTES = BTRFS_AT + BLOCK };
 
@@ -134,30 +135,86 @@ static uint64_t ntfs_size(uint8_t code, uint64_t unit, uint64_t exponent_unit)
     return code <= 128 ? code * unit : exponent_unit << ((256 - code) & 31);
 }
 
+/* The first attribute of this type in a record, or NULL. Its header lies within the record. */
+static const uint8_t *find_ntfs_attribute(const uint8_t *record, size_t size, unsigned type)
+{
+    enum { HEADER = 24 };
+    for (uint64_t at = number(record + 20, 2), length; at + HEADER <= size; at += length) {
+        length = number(record + at + 4, 4);
+        if (number(record + at, 4) > type || length < HEADER || length > size - at)
+            return NULL;
+        if (number(record + at, 4) == type)
+            return record + at;
+    }
+    return NULL;
+}
+
+/* NULL unless the attribute is resident. */
+static const uint8_t *ntfs_value(const uint8_t *attribute, size_t *ret_bytes)
+{
+    if (!attribute || attribute[8] ||
+        number(attribute + 20, 2) + number(attribute + 16, 4) > number(attribute + 4, 4))
+        return NULL;
+    *ret_bytes = number(attribute + 16, 4);
+    return attribute + number(attribute + 20, 2);
+}
+
+/* 0 unless the attribute is not resident. */
+static uint64_t ntfs_first_cluster(const uint8_t *attribute)
+{
+    enum { RUNS_AT = 32, HEADER = 64 };
+    const uint64_t length = attribute ? number(attribute + 4, 4) : 0;
+    if (length < HEADER || !attribute[8] || number(attribute + RUNS_AT, 2) >= length)
+        return 0;
+    const uint8_t *run = attribute + number(attribute + RUNS_AT, 2);
+    const unsigned count_bytes = *run & 15, cluster_bytes = *run >> 4;
+    if (1 + count_bytes + cluster_bytes > attribute + length - run)
+        return 0;
+    return number(run + 1 + count_bytes, cluster_bytes);
+}
+
+/* The later of the log's two restart pages counts; an empty log has none. Since version 8, Windows
+ * keeps the log at version 2 until it releases the volume. Linux's driver ntfs would discard a log
+ * that is in use. False: it cannot be read. */
+static bool read_ntfs_log(struct probe *p, uint64_t at)
+{
+    enum { AREA_AT = 24, MAJOR_VERSION_AT = 28, NO_CLIENT = 0xffff, CLEAN = 2 };
+    uint8_t page[512];
+    uint64_t latest = 0;
+    for (unsigned i = 0; i < 2; i++) {
+        if (!at || !read_at(p, at + (uint64_t)i * BLOCK, page, sizeof page))
+            return false;
+        const uint8_t *area = page + page[AREA_AT];
+        if (memcmp(page, "RSTR", 4) != 0 || number(area, 8) < latest)
+            continue;
+        latest = number(area, 8);
+        p->found.held_by_windows = page[MAJOR_VERSION_AT] >= 2;
+        p->found.unclean = number(area + 12, 2) != NO_CLIENT && !(area[14] & CLEAN);
+    }
+    return true;
+}
+
 static void read_ntfs(struct probe *p)
 {
-    enum { VOLUME_RECORD = 3, NAME = 0x60, INFORMATION = 0x70, HEADER = 24, DIRTY = 1 };
+    enum { LOG_RECORD = 2, VOLUME_RECORD = 3, NAME = 0x60, INFORMATION = 0x70, DATA = 0x80 };
+    enum { FLAGS_AT = 10, DIRTY = 1 };
     uint8_t record[BLOCK];
-    const uint8_t *s = p->head;
+    const uint8_t *s = p->head, *value;
     const uint64_t sector = number(s + 11, 2), cluster = ntfs_size(s[13], sector, sector);
-    const uint64_t size = ntfs_size(s[64], cluster, 1);
+    const uint64_t size = ntfs_size(s[64], cluster, 1), mft = number(s + 48, 8) * cluster;
+    size_t n;
     snprintf(p->found.uuid, sizeof p->found.uuid, "%016llX", (unsigned long long)number(s + 72, 8));
-    if (!read_ntfs_record(p, number(s + 48, 8) * cluster + VOLUME_RECORD * size, record, size))
-        return;
-    for (uint64_t at = number(record + 20, 2), length; at + HEADER <= size; at += length) {
-        const uint8_t *attribute = record + at;
-        const uint64_t type = number(attribute, 4), n = number(attribute + 16, 4);
-        const uint64_t value = at + number(attribute + 20, 2);
-        length = number(attribute + 4, 4);
-        if (type > INFORMATION || length < HEADER)
-            return;
-        if (attribute[8] || value + n > size) /* it is not resident */
-            continue;
-        if (type == NAME)
-            set_utf16_label(&p->found, record + value, n / 2);
-        if (type == INFORMATION && n >= 12)
-            p->found.unclean = p->found.needs_check = record[value + 10] & DIRTY;
+    const bool has_log =
+        read_ntfs_record(p, mft + LOG_RECORD * size, record, size) &&
+        read_ntfs_log(p, ntfs_first_cluster(find_ntfs_attribute(record, size, DATA)) * cluster);
+    if (read_ntfs_record(p, mft + VOLUME_RECORD * size, record, size)) {
+        if ((value = ntfs_value(find_ntfs_attribute(record, size, NAME), &n)))
+            set_utf16_label(&p->found, value, n / 2);
+        if ((value = ntfs_value(find_ntfs_attribute(record, size, INFORMATION), &n)) &&
+            n > FLAGS_AT)
+            p->found.unclean |= value[FLAGS_AT] & DIRTY;
     }
+    p->found.needs_check = p->found.unclean || !has_log;
 }
 
 static const struct signature {
@@ -189,16 +246,24 @@ static bool has_signature(const struct probe *p, const struct signature *s)
            (s->read != read_ext4 || (number(ext4 + 0x18, 4) <= 6 && number(ext4 + 0x4c, 4) <= 1));
 }
 
-/* With metadata 0.90 and 1.0, which is at its end, a member looks like the array. */
-static bool is_raid_member(const struct probe *p)
+static bool has_at(const struct gpt_disk *device, uint64_t at, struct str magic)
 {
-    const uint64_t places[] = {0, BLOCK, (p->size_bytes - 8192) & ~4095ULL,
-                               (p->size_bytes & ~65535ULL) - 65536};
-    char magic[4];
-    for (size_t i = 0; i < sizeof places / sizeof places[0]; i++)
-        if (read_at(p, places[i], magic, sizeof magic) && memcmp(magic, MD_MAGIC, 4) == 0)
-            return true;
-    return false;
+    char found[32];
+    return at < device->sectors * device->sector_bytes &&
+           device->read(device->ctx, at, found, magic.n) == 0 &&
+           memcmp(found, magic.p, magic.n) == 0;
+}
+
+/* md's metadata 1.0 and 0.90, and that of Intel RST. */
+const char *superblock_raid_type(const struct gpt_disk *device)
+{
+    const uint64_t end = device->sectors * device->sector_bytes;
+    if (has_at(device, (end - 8192) & ~4095ULL, STR(MD_MAGIC)) ||
+        has_at(device, (end & ~65535ULL) - 65536, STR(MD_MAGIC)))
+        return MD_TYPE;
+    return has_at(device, end - 2ULL * device->sector_bytes, STR("Intel Raid ISM Cfg Sig. "))
+               ? "isw_raid_member"
+               : NULL;
 }
 
 int superblock_read(const struct gpt_disk *device, struct superblock *ret_found)
@@ -218,9 +283,11 @@ int superblock_read(const struct gpt_disk *device, struct superblock *ret_found)
         if (signatures[i].read)
             signatures[i].read(&p);
     }
-    if (is_raid_member(&p)) {
-        p.found.type = "linux_raid_member";
-        p.found.obstacle = "is a member of a RAID array";
+    const bool starts_as_md = !memcmp(p.head, MD_MAGIC, 4) || !memcmp(p.head + BLOCK, MD_MAGIC, 4);
+    const char *raid_type = starts_as_md ? MD_TYPE : superblock_raid_type(device);
+    if (raid_type) {
+        p.found.type = raid_type;
+        p.found.obstacle = SUPERBLOCK_IN_RAID;
     }
     *ret_found = p.found;
     return 0;

@@ -7,6 +7,8 @@
 
 #include "lib/codec/gpt.h"
 
+#define SUPERBLOCK_IN_RAID "is a member of a RAID array"
+
 enum { SUPERBLOCK_LABEL_BYTES = 384 }; /* 128 UTF-16 code units */
 
 struct superblock {
@@ -17,9 +19,13 @@ struct superblock {
     const char *obstacle; /* why it must not be mounted, as a sentence without subject; or NULL */
     bool unclean;         /* it was not unmounted. XFS does not say so in its superblock */
     bool needs_check;     /* before it is written to */
+    bool held_by_windows; /* NTFS: the log shows hibernation, Fast Startup or a crash */
 };
 
 /* -E_IO: the start of the device cannot be read. */
 int superblock_read(const struct gpt_disk *device, struct superblock *ret_found) MUST_CHECK;
+/* The type of RAID member that metadata at the device's end makes it, or NULL. Such a member looks
+ * like the array, with its partitions. */
+const char *superblock_raid_type(const struct gpt_disk *device);
 
 #endif

@@ -14,8 +14,27 @@ static void put_text(struct arena *a, struct json *object, const char *key, cons
         json_set_cstr(a, object, key, text);
 }
 
+static const char *raid_type_of(struct arena *a, const char *name)
+{
+    CLEANUP_RAW_DISK struct raw_disk device = {.fd = -1};
+    const char *path = arena_printf(a, "/dev/%s", name);
+    if (!path || raw_disk_open(&device, path, RAW_DISK_READ, NULL) < 0)
+        return NULL;
+    return superblock_raid_type(&device.io);
+}
+
+/* The metadata at the end of a disk may also be that of its last partition. */
+static bool is_raid_member(struct arena *a, const char *name, const char *const *partitions)
+{
+    bool is_member = *partitions && raid_type_of(a, name);
+    for (; is_member && *partitions; partitions++)
+        is_member = !raid_type_of(a, sysfs_name(*partitions));
+    return is_member;
+}
+
 /* name: of the disk, or of one of its partitions. */
-static struct json *describe(struct arena *a, const struct json *disk, const char *name)
+static struct json *describe(struct arena *a, const struct json *disk, const char *name,
+                             bool in_raid)
 {
     CLEANUP_RAW_DISK struct raw_disk device = {.fd = -1};
     struct superblock s = {.obstacle = "cannot be read"};
@@ -27,7 +46,7 @@ static struct json *describe(struct arena *a, const struct json *disk, const cha
     put_text(a, found, "device", path);
     put_text(a, found, "disk", json_path_cstr(disk, "name"));
     put_text(a, found, "label", s.label);
-    put_text(a, found, "message", s.obstacle);
+    put_text(a, found, "message", in_raid ? "is on a disk that " SUPERBLOCK_IN_RAID : s.obstacle);
     put_text(a, found, "serial", json_path_cstr(disk, "serial"));
     put_text(a, found, "type", s.type);
     put_text(a, found, "uuid", s.uuid);
@@ -52,10 +71,11 @@ struct json *disk_contents_list(struct operation_call *call, const char *only)
             json_path_bool(d, "system", false) || (boot && cstr_eq(sysfs_name(boot), name)))
             continue;
         const char *const *partition = sysfs_list(a, pattern);
+        const bool in_raid = is_raid_member(a, name, partition);
         if (!*partition)
-            json_append(a, contents, describe(a, d, name));
+            json_append(a, contents, describe(a, d, name, false));
         for (; *partition; partition++)
-            json_append(a, contents, describe(a, d, sysfs_name(*partition)));
+            json_append(a, contents, describe(a, d, sysfs_name(*partition), in_raid));
     }
     return contents;
 }

@@ -4,6 +4,8 @@
  *   EXISTING_DISKS_DIR/NAME        its mount point, which is immutable
  *   EXISTING_DISKS_DIR/NAME.json   its binding (machine/install/existing_disk_choice.h)
  *   /run/existing-NAME.json        {entry, sequence, status} of its last mount, written before it
+ *
+ * CONTENTS_RECORD has what the disks held when they were last read.
  */
 #include "machine/init/operations/existing_disks.h"
 
@@ -25,7 +27,9 @@
 #include "machine/install/existing_disk_choice.h"
 #include "machine/install/superblock.h"
 
-enum { RECORD_BYTES = 4096 };
+#define CONTENTS_RECORD "/run/disk-contents.json"
+
+enum { RECORD_BYTES = 64 << 10 };
 
 struct existing_disk {
     struct operation_call *call;
@@ -102,18 +106,25 @@ static int check_mount(struct existing_disk *d, struct err *err)
     return 1;
 }
 
+/* Without the record, the next poll reads the disks again. */
+static void read_disks(struct existing_disk *d)
+{
+    d->contents = disk_contents_list(d->call, NULL);
+    (void)!write_record(d->call->arena, CONTENTS_RECORD, d->contents, NULL);
+}
+
 /* A disk that appears late could make the first choice ambiguous. */
 static const struct json *choose(struct existing_disk *d, const struct json *binding,
                                  struct err *err)
 {
     if (!d->contents)
-        d->contents = disk_contents_list(d->call, NULL);
+        read_disks(d);
     const struct json *found = existing_disk_choose(d->contents, d->entry, binding, err);
     if (!found || d->settled || existing_disk_is_bound(d->entry, binding))
         return found;
     disk_search_settle(d->call->arena);
     d->settled = true;
-    d->contents = disk_contents_list(d->call, NULL);
+    read_disks(d);
     return existing_disk_choose(d->contents, d->entry, binding, err);
 }
 
@@ -128,6 +139,8 @@ static int open_found(struct existing_disk *d, const struct json *found, struct 
     if (cstr_eq(s.label, PARTITION_DATA))
         return err_set(err, E_CONFLICT, "it is a data disk. Import it in storage.data_disks");
     const bool writable = json_path_bool(d->entry, "writable", false);
+    if (writable && s.held_by_windows)
+        return err_set(err, E_CONFLICT, FOREIGN_FS_HIBERNATED);
     if (writable && s.needs_check)
         return err_set(err, E_CONFLICT,
                        "its file system needs a check. Do that on another machine, or set "
@@ -218,6 +231,18 @@ static void visit(struct existing_disk *d, const char *name, const struct json *
     json_append(a, json_array_at(a, d->call->result, "disks"), d->status);
 }
 
+static void recall_contents(struct existing_disk *d)
+{
+    struct json *contents;
+    if (json_path_bool(d->call->arguments, "unchanged", false) &&
+        read_record(d->call->arena, CONTENTS_RECORD, &contents, NULL) == 0 && contents) {
+        d->contents = contents;
+        d->settled = true;
+    } else {
+        (void)!file_remove(FILE_HERE, CONTENTS_RECORD);
+    }
+}
+
 int operation_existing_disks(struct operation_call *call, struct err *err)
 {
     struct existing_disk d = {.call = call};
@@ -229,6 +254,7 @@ int operation_existing_disks(struct operation_call *call, struct err *err)
         return rc;
     if (flock(lock_fd, LOCK_EX | LOCK_NB) < 0) /* an operation outlives a restart of its caller */
         return err_set(err, E_BUSY, "an existing disk is still being mounted");
+    recall_contents(&d);
     const struct json *all = json_path(settings, "storage.existing_disks");
     for (const char *const *dir = sysfs_list(call->arena, EXISTING_DISKS_DIR "/*"); *dir; dir++)
         if (config_name_ok(str_of(sysfs_name(*dir))) && !json_get(all, sysfs_name(*dir)))

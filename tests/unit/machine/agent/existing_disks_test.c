@@ -65,6 +65,26 @@ static void a_missing_disk_is_reported_once_and_also_during_a_trial(void **state
     assert_int_equal(fake.running, OPERATION_EXISTING_DISKS);
 }
 
+/* Returns whether the next request lets the disks sleep. */
+static bool respond_and_wait(int rc)
+{
+    fake_respond(OPERATION_EXISTING_DISKS, rc, tree("{'disks':[{'name':'a','phase':'Missing'}]}"));
+    script_turn(&fake.script, 60 * 1000);
+    return json_path_bool(fake.arguments, "unchanged", false);
+}
+
+static void a_missing_disk_does_not_keep_the_others_awake(void **state)
+{
+    (void)state;
+    open_with("{'storage':{'existing_disks':{'a':{}}}}");
+    for (int i = 0; i < 10; i++)
+        assert_int_equal(respond_and_wait(0), i >= 4);
+    assert_false(respond_and_wait(-E_TIMEOUT));
+    assert_true(respond_and_wait(0));
+    hotplug(1);
+    assert_false(respond_and_wait(0));
+}
+
 static void the_last_disk_is_unmounted_after_its_removal(void **state)
 {
     (void)state;
@@ -95,6 +115,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         PART_TEST(other_disks_are_read_once_and_at_hotplug),
         PART_TEST(a_missing_disk_is_reported_once_and_also_during_a_trial),
+        PART_TEST(a_missing_disk_does_not_keep_the_others_awake),
         PART_TEST(the_last_disk_is_unmounted_after_its_removal),
         PART_TEST(a_linux_host_refuses_them),
     };
