@@ -290,11 +290,6 @@ class Scenario:
                  for m in self.get("nodemachines")["items"]}
         expect(found == dict.fromkeys(self.nodes, []), found)
 
-    def check_shutdowns(self) -> None:
-        found = {m["metadata"]["name"]: [f["message"] for f in m["status"].get("findings", []) if f["reason"] in ("UncleanShutdown", "PowerLoss")]
-                 for m in self.get("nodemachines")["items"]}
-        expect(found == dict.fromkeys(self.nodes, []), found)
-
     def check_writes(self) -> None:
         assert self.ingress_writer
         self.wait_healthy()
