@@ -16,7 +16,7 @@ PAGE = "docs/develop/dev-cluster.md"
 
 class Terminal(pages.Shell):
     def __init__(self, host: dev_host.Host) -> None:
-        self.host, self.user, self.done = host, host.user, set()
+        self.host, self.user, self.done, self.printed = host, host.user, set(), {}
         os.rename(self.user.binary, self.user.home / "keelson-1.0.0-amd64")
         (self.user.home / "app.tar").write_bytes(dev_host.archive("busybox"))
         self.user.env.update(VERSION="1.0.0", ARCH="amd64", WEB_IMAGE="registry.test/web:1")
