@@ -56,7 +56,7 @@ static int read_generation(const struct replica_job *job, const struct replica_c
     if ((rc = replica_device_ids(job, ids)) < 0 || ids[REPLICA_ID_BITMAP])
         return rc;
     *ret_generation = str_hash_stable(str_make(ids, sizeof ids)) | 1;
-    return replica_copy_flush(job, copy);
+    return 0;
 }
 
 static int inspect(const struct replica_job *job, struct buf *out)
@@ -131,8 +131,7 @@ static int promote(const struct replica_job *job)
         return grown;
     if (!stays) {
         rc = replica_device_attach(job, &copy);
-    } else if ((rc = replica_copy_flush(job, &copy)) == 0 &&
-               (rc = replica_copy_store_state(job, &copy)) == 0) {
+    } else if ((rc = replica_copy_store_state(job, &copy)) == 0) {
         grown = grown < 0 ? grown : replica_device_grow(&growth, &copy);
         rc = run(job, "disk-options", " --fencing=dont-care");
     }
@@ -231,9 +230,7 @@ static int abandon(const struct replica_job *job)
     struct drbd_status s;
     int rc = replica_device_status(job, &s);
     if (rc < 0 || s.link == DRBD_UNCONFIGURED || (rc = replica_kill_users(job)) < 0 ||
-        (rc = replica_device_disconnect(job, &s)) < 0)
-        return rc;
-    if (s.disk != DRBD_DISKLESS && (rc = run(job, "detach", " --force")) < 0)
+        (rc = replica_device_disconnect(job, &s)) < 0 || (rc = replica_device_detach(job, &s)) < 0)
         return rc;
     return (rc = replica_kill_users(job)) < 0 ? rc : run(job, "resume-io", "");
 }

@@ -155,14 +155,6 @@ void replica_copy_fill_holes(const struct replica_job *job, const struct replica
     }
 }
 
-int replica_copy_flush(const struct replica_job *job, const struct replica_copy *copy)
-{
-    for (int i = 0; i < REPLICA_FILES; i++)
-        if (fsync(copy->fds[i]) < 0)
-            return failed(job, "flush");
-    return 0;
-}
-
 int replica_copy_store_state(const struct replica_job *job, const struct replica_copy *copy)
 {
     const struct replica_call *call = job->call;

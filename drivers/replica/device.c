@@ -7,8 +7,8 @@
 
 #include "drivers/replica/replica_int.h"
 #include "kernel-glue/abi/loop_device.h"
+#include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
-#include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 
@@ -147,16 +147,6 @@ static int remove_loop(const struct replica_job *job, unsigned number)
                   : 0;
 }
 
-/* DRBD flushes a secondary's last writes only when the primary ends their epoch. */
-static void flush(const struct replica_job *job)
-{
-    char path[LOOP_DEVICE_PATH_BYTES];
-    CLEANUP_FD const int fd =
-        open(loop_device_path(loop_number(job, REPLICA_DATA), path), O_RDONLY | O_CLOEXEC);
-    if (fd < 0 || fsync(fd) < 0)
-        log_warn("cannot flush %s: %s", path, strerror(errno));
-}
-
 static int remove_device(const struct replica_job *job)
 {
     struct configuration c = {0};
@@ -164,9 +154,35 @@ static int remove_device(const struct replica_job *job)
     int rc = replica_device_disconnect(job, &s);
     if (rc < 0 || (rc = read_configuration(job, &c)) < 0)
         return rc;
-    if (s.disk != DRBD_DISKLESS)
-        flush(job);
     return replica_host_run(job, NULL, "drbdsetup-84 down %s", c.resource);
+}
+
+/* False after a timeout. `text` is NULL for an attribute that must disappear. */
+static bool wait_for_data_loop(const struct replica_job *job, const char *name, const char *text)
+{
+    char path[REPLICA_WORD_BYTES], value[REPLICA_WORD_BYTES];
+    size_t n;
+    STR_MUST_FORMAT(path, sizeof path, "/sys/block/loop%u/%s", loop_number(job, REPLICA_DATA),
+                    name);
+    for (int round = 0; round < REPLICA_WAIT_ROUNDS; round++, usleep(REPLICA_WAIT_US))
+        if (file_read(FILE_HERE, path, value, sizeof value, &n, NULL) < 0 ||
+            (text && strspn(value, text) == n))
+            return true;
+    return false;
+}
+
+/* The kernel panics if a request succeeds after DRBD has given it up. And until DRBD has closed the
+ * disk, resuming would write a new generation to it. */
+int replica_device_detach(const struct replica_job *job, const struct drbd_status *status)
+{
+    int rc = 0;
+    if (!wait_for_data_loop(job, "inflight", "0 \n"))
+        return err_set(job->err, E_BUSY, "the disk of /dev/drbd%u does not respond", job->minor);
+    if (status->disk != DRBD_DISKLESS)
+        rc = replica_host_run(job, NULL, "drbdsetup-84 detach %u --force", job->minor);
+    if (rc == 0)
+        wait_for_data_loop(job, "loop/offset", NULL);
+    return rc;
 }
 
 int replica_device_down(const struct replica_job *job)
@@ -240,19 +256,19 @@ static int prepare_metadata(const struct replica_job *job, const struct replica_
 }
 
 /* DRBD takes a block for copied once the peer has written it, without a flush during a
- * resynchronization, and otherwise even if the flush fails. So no write may stay in a cache. */
+ * resynchronization, and otherwise even if the flush fails. So no write may stay in a cache. Btrfs
+ * would not store that a preallocated block has been written. */
 static int attach(const struct replica_job *job, const struct replica_copy *copy)
 {
     CLEANUP_FD int metadata_fd = -1, data_fd = -1;
     const unsigned metadata = loop_number(job, REPLICA_METADATA),
                    data = loop_number(job, REPLICA_DATA);
     int rc;
-    for (int i = 0; i < REPLICA_FILES; i++)
-        if (path_make_synchronous(copy->fds[i]) < 0)
-            return err_set_errno(job->err,
-                                 "cannot make the writes to a copy in %s synchronous, which needs "
-                                 "ext4, XFS or Btrfs",
-                                 job->call->directory);
+    const uint32_t magic = mount_magic(copy->dir_fd);
+    if (magic != MOUNT_MAGIC_EXT4 && magic != MOUNT_MAGIC_XFS)
+        return err_set(job->err, E_UNSUPPORTED,
+                       "%s is not on ext4 or XFS; give the StorageClass a data disk that is",
+                       job->call->directory);
     if (loop_device_open(metadata, copy->fds[REPLICA_METADATA], &metadata_fd) < 0 ||
         loop_device_open(data, copy->fds[REPLICA_DATA], &data_fd) < 0)
         return err_set_errno(job->err, "cannot set up /dev/loop%u and /dev/loop%u", metadata, data);

@@ -71,7 +71,8 @@ static int format(const struct replica_job *job, const struct device *d)
 }
 
 /* Each write is durable when it ends (device.c), so none needs a flush. And DRBD never ends a flush
- * that is in progress when it suspends its I/O, which blocks the device until a reboot. */
+ * that is in progress when it suspends its I/O, which blocks the device until a reboot.
+ * Initializing inode tables would flush despite nobarrier. */
 static int mount_detached(const struct replica_job *job, const struct device *d, int *ret_fd)
 {
     static const char *const options[] = {"errors=remount-ro", "prjquota", "noinit_itable",

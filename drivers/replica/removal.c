@@ -7,6 +7,8 @@
 #include "kernel-glue/abi/subprocess.h"
 #include "lib/base/log.h"
 
+enum { ABANDON_ATTEMPTS = 6 }; /* each waits for a slow disk */
+
 struct removal {
     bool only_suspended;
     pid_t caller;
@@ -26,6 +28,8 @@ static int perform(const struct removal *r, enum replica_action action)
     struct drbd_status s;
     int rc = action == REPLICA_ABANDON ? replica_device_status(&job, &s) : 0;
     if (rc == 0 && (action != REPLICA_ABANDON || s.suspended))
+        rc = replica_job_perform(&job, NULL);
+    for (int i = 1; action == REPLICA_ABANDON && rc == -E_BUSY && i < ABANDON_ATTEMPTS; i++)
         rc = replica_job_perform(&job, NULL);
     if (rc < 0)
         log_err("%s", job.err->text);

@@ -45,7 +45,6 @@ int replica_copy_open(const struct replica_job *job, bool create,
 int replica_copy_grow(const struct replica_job *job, const struct replica_copy *copy) MUST_CHECK;
 void replica_copy_fill_holes(const struct replica_job *job, const struct replica_copy *copy);
 int64_t replica_copy_size(const struct replica_copy *copy, enum replica_file file);
-int replica_copy_flush(const struct replica_job *job, const struct replica_copy *copy) MUST_CHECK;
 int replica_copy_store_state(const struct replica_job *job,
                              const struct replica_copy *copy) MUST_CHECK;
 
@@ -60,6 +59,9 @@ int replica_device_check_name(const struct replica_job *job) MUST_CHECK;
 int replica_device_disconnect(const struct replica_job *job,
                               struct drbd_status *ret_status) MUST_CHECK;
 int replica_device_down(const struct replica_job *job) MUST_CHECK;
+/* Of a suspended device. -E_BUSY: requests to its disk do not end. */
+int replica_device_detach(const struct replica_job *job,
+                          const struct drbd_status *status) MUST_CHECK;
 /* Of a device that is down: creates what call->create asks for, stores the state, and attaches the
  * disk. For REPLICA_PROMOTE that is without fencing, and only if the disk can be promoted. */
 int replica_device_attach(const struct replica_job *job,

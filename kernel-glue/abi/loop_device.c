@@ -27,18 +27,26 @@ static int request(const char *path, int code, unsigned long argument, int harml
     return fd >= 0 && (ioctl(fd, code, argument) >= 0 || errno == harmless_errno) ? 0 : failure();
 }
 
+static int set_queue(unsigned number, const char *name, const char *value)
+{
+    char path[64];
+    STR_MUST_FORMAT(path, sizeof path, "/sys/block/loop%u/queue/%s", number, name);
+    return file_put(path, value, NULL);
+}
+
 int loop_device_open(unsigned number, int file_fd, int *ret_fd)
 {
     const struct loop_config config = {.fd = (unsigned)file_fd,
                                        .block_size = LOOP_DEVICE_BLOCK_BYTES,
                                        .info.lo_flags = LO_FLAGS_DIRECT_IO | LO_FLAGS_AUTOCLEAR};
-    char path[64];
-    int rc = request("/dev/loop-control", LOOP_CTL_ADD, number, EEXIST);
-    if (rc < 0)
+    char path[LOOP_DEVICE_PATH_BYTES];
+    int rc = path_make_synchronous(file_fd);
+    if (rc < 0 || (rc = request("/dev/loop-control", LOOP_CTL_ADD, number, EEXIST)) < 0)
         return rc;
     const int fd = open(loop_device_path(number, path), O_RDWR | O_DIRECT | O_CLOEXEC);
-    STR_MUST_FORMAT(path, sizeof path, "/sys/block/loop%u/queue/discard_max_bytes", number);
-    if (fd < 0 || ioctl(fd, LOOP_CONFIGURE, &config) < 0 || file_put(path, "0", NULL) < 0) {
+    if (fd < 0 || ioctl(fd, LOOP_CONFIGURE, &config) < 0 ||
+        set_queue(number, "discard_max_bytes", "0") < 0 ||
+        set_queue(number, "write_cache", "write through") < 0) {
         path_close(&fd);
         return failure();
     }

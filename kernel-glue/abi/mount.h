@@ -52,7 +52,8 @@ int mount_detach(const char *path) MUST_CHECK; /* umount2 MNT_DETACH, follows no
 int mount_unmount(const char *path) MUST_CHECK; /* the same, but -E_BUSY while it is in use */
 
 enum { MOUNT_MAGIC_PROC = 0x9fa0, MOUNT_MAGIC_SYSFS = 0x62656572, MOUNT_MAGIC_CGROUP2 = 0x63677270,
-       MOUNT_MAGIC_TMPFS = 0x01021994, MOUNT_MAGIC_OVERLAY = 0x794c7630, MOUNT_MAGIC_PIPE = 0x50495045 };
+       MOUNT_MAGIC_TMPFS = 0x01021994, MOUNT_MAGIC_OVERLAY = 0x794c7630, MOUNT_MAGIC_PIPE = 0x50495045,
+       MOUNT_MAGIC_EXT4 = 0xef53, MOUNT_MAGIC_XFS = 0x58465342 };
 /* f_type of the file system that fd is on; 0 when unknown. */
 uint32_t mount_magic(int fd);
 

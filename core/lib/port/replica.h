@@ -57,7 +57,7 @@ enum replica_action {
     /* Makes the copy the primary, without a connection. In this order:
      *   1. Disconnects by force, and waits until the device is StandAlone.
      *   2. With `verify`: -E_CONFLICT unless the disk is attached and UpToDate.
-     *   3. If it is, flushes it. Otherwise takes the device down; `create` applies.
+     *   3. If it is not, takes the device down; `create` applies.
      *   4. Stores `state`.
      *   5. Grows the files and the device to device_bytes, and attaches the disk if need be.
      *   6. Resumes suspended I/O, and promotes. Only with `force` may the disk be Outdated, and
@@ -85,7 +85,8 @@ enum replica_action {
     REPLICA_DEMOTE,
     /* Ends the suspension of a primary that must not write any more. DRBD then reports success for
      * writes that only the local disk has, so it first kills as REPLICA_DEMOTE does. Then it
-     * disconnects and detaches by force, and resumes. All later I/O fails. */
+     * disconnects and detaches by force, and resumes. All later I/O fails. -E_BUSY: requests to
+     * the disk do not end. */
     REPLICA_ABANDON,
     /* Removes the device of a secondary, after REPLICA_DISCONNECT, and its loop devices. The files
      * stay. -E_BUSY: it is the primary. */

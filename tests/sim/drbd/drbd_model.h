@@ -11,7 +11,8 @@
  *
  * The model assumes that:
  *   - Metadata, resynchronized blocks and the writes of a diskless primary are durable at once.
- *   - A secondary's writes are durable by the time that it reconnects or detaches.
+ *   - A secondary's writes are durable by the time that it reconnects or detaches. The driver
+ *     ensures both, by making every write synchronous.
  *   - Both sides start a resynchronization together. DRBD corrects a start that only one has seen.
  *   - A change of a role or a disk reaches a live peer at once.
  */
