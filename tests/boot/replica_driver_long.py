@@ -76,7 +76,7 @@ def an_unused_host_loads_nothing_and_says_what_it_lacks(g: Guest) -> None:
     for cause, remedy, words in (("mv /system/sbin/drbdmeta /tmp", "mv /tmp/drbdmeta /system/sbin", "install drbd-utils"),
                                  ("mkdir /etc/drbd.d; touch /etc/drbd.d/r0.res", "rm -r /etc/drbd.d", "uses DRBD itself"),
                                  ("mv /lib/modules /lib/away", "mv /lib/away /lib/modules", "lacks the module"),
-                                 ("/sbin/modprobe drbd; drbdsetup-84 new-resource r0; drbdsetup-84 new-minor r0 0 0", "drbdsetup-84 down r0",
+                                 ("/sbin/modprobe drbd; drbdsetup-84 new-resource r0; drbdsetup-84 new-minor r0 0 0", "drbdsetup-84 down r0; rmmod drbd",
                                   "remove the devices")):
         g.sh(cause)
         results = [g.attempt("a", command) for command in ("inspect", f"join {INITIAL} mib=8", "status")]
