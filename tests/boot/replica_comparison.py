@@ -101,6 +101,12 @@ class Pair:
             "fail": 0.7 * has_disk, "restart": 1.5 * has_disk, "cut" if self.online else "heal": 0.4 if self.online else 8}
         return self.random.choices(list(weights), list(weights.values()))[0]
 
+    def prevent_crash(self) -> None:
+        """DRBD crashes if a copy that was attached again connects to a suspended primary without a disk."""
+        for side, own, peer in zip("ab", self.status, self.status[::-1]):
+            if own.startswith("Connecting Primary/") and " Diskless/" in own and " UpToDate/" not in peer:
+                self.perform(side, "disconnect")
+
     def reconnect(self) -> None:
         for i, side in enumerate("ab"):
             if " Diskless/" in self.status[i] and " Primary/" not in self.status[i] and not self.status[i].startswith("Connected"):
@@ -116,6 +122,7 @@ class Pair:
             command = self.choose(side)
             self.online = command == "heal" or (self.online and command != "cut")
             self.perform(side, command)
+            self.prevent_crash()
             if self.online and self.random.random() < 0.5:
                 self.reconnect()
 

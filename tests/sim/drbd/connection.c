@@ -1,5 +1,6 @@
 /* The handshake and the resynchronization. They follow drbd_receiver.c and drbd_worker.c. */
 #include "drbd_model_int.h"
+#include "lib/base/assert.h"
 
 /* What the generation IDs say of a node. The peer's is the negative, up to FULL_SOURCE. */
 enum relation {
@@ -138,6 +139,8 @@ static void end_handshake(struct drbd_model_node *node, struct drbd_model_node *
     if (result == DRBD_HANDSHAKE_CONNECTED) {
         complete(node, peer, seen, relation, cut);
     } else if (result == DRBD_HANDSHAKE_RETRY) {
+        /* The kernel would crash. The arbiter never lets a copy rejoin with the same secret. */
+        ASSERT(has_disk(node));
         drbd_state_clear_log(node);
         drbd_state_new_generation(node);
         node->device.rotation_pending = false;
