@@ -129,14 +129,15 @@ static int promote(const struct replica_job *job)
     int grown = replica_copy_grow(copy.exists ? &growth : job, &copy);
     if (grown < 0 && !copy.exists)
         return grown;
-    if (!stays) {
+    if (!stays)
         rc = replica_device_attach(job, &copy);
-    } else if ((rc = replica_copy_store_state(job, &copy)) == 0) {
-        grown = grown < 0 ? grown : replica_device_grow(&growth, &copy);
+    else if ((rc = replica_copy_store_state(job, &copy)) == 0)
         rc = run(job, "disk-options", " --fencing=dont-care");
-    }
     if (rc < 0 || (rc = resume_and_promote(job)) < 0)
         return rc;
+    /* Resizing a suspended device can deadlock with the requests that it holds. */
+    if (stays && grown == 0)
+        grown = replica_device_grow(&growth, &copy);
     *job->err = *growth.err;
     return grown;
 }

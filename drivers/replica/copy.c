@@ -60,10 +60,11 @@ static bool remove_file(int dir_fd, const char *name)
 
 int replica_give_up_copy(const char *directory, struct err *err)
 {
-    CLEANUP_FD const int fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0 || (replica_is_copy(fd) && (!remove_file(fd, STATE) || fsync(fd) < 0)))
+    CLEANUP_FD int fd = -1;
+    const int rc = file_open_dir(FILE_HERE, directory, &fd, err);
+    if (rc == 0 && replica_is_copy(fd) && (!remove_file(fd, STATE) || fsync(fd) < 0))
         return err_set_errno(err, "cannot give up the copy %s", directory);
-    return 0;
+    return rc;
 }
 
 static int create_empty(const struct replica_job *job, int parent_fd, struct replica_copy *copy)

@@ -157,32 +157,32 @@ static int remove_device(const struct replica_job *job)
     return replica_host_run(job, NULL, "drbdsetup-84 down %s", c.resource);
 }
 
-/* False after a timeout. `text` is NULL for an attribute that must disappear. */
-static bool wait_for_data_loop(const struct replica_job *job, const char *name, const char *text)
+/* Until the attribute has disappeared, or consists of the characters in `text` (may be NULL). */
+static int wait_for_data_loop(const struct replica_job *job, const char *name, const char *text)
 {
     char path[REPLICA_WORD_BYTES], value[REPLICA_WORD_BYTES];
     size_t n;
-    STR_MUST_FORMAT(path, sizeof path, "/sys/block/loop%u/%s", loop_number(job, REPLICA_DATA),
-                    name);
-    for (int round = 0; round < REPLICA_WAIT_ROUNDS; round++, usleep(REPLICA_WAIT_US))
-        if (file_read(FILE_HERE, path, value, sizeof value, &n, NULL) < 0 ||
-            (text && strspn(value, text) == n))
-            return true;
-    return false;
+    const unsigned number = loop_number(job, REPLICA_DATA);
+    STR_MUST_FORMAT(path, sizeof path, "/sys/block/loop%u/%s", number, name);
+    for (int round = 0; round < REPLICA_WAIT_ROUNDS; round++, usleep(REPLICA_WAIT_US)) {
+        const int rc = file_read(FILE_HERE, path, value, sizeof value, &n, NULL);
+        if (rc == -E_NOT_FOUND || (rc == 0 && text && strspn(value, text) == n))
+            return 0;
+    }
+    return err_set(
+        job->err, E_BUSY,
+        "/dev/loop%u, the disk of /dev/drbd%u, stays busy; if that lasts, reboot the node", number,
+        job->minor);
 }
 
 /* The kernel panics if a request succeeds after DRBD has given it up. And until DRBD has closed the
  * disk, resuming would write a new generation to it. */
 int replica_device_detach(const struct replica_job *job, const struct drbd_status *status)
 {
-    int rc = 0;
-    if (!wait_for_data_loop(job, "inflight", "0 \n"))
-        return err_set(job->err, E_BUSY, "the disk of /dev/drbd%u does not respond", job->minor);
-    if (status->disk != DRBD_DISKLESS)
+    int rc = wait_for_data_loop(job, "inflight", "0 \n");
+    if (rc == 0 && status->disk != DRBD_DISKLESS)
         rc = replica_host_run(job, NULL, "drbdsetup-84 detach %u --force", job->minor);
-    if (rc == 0)
-        wait_for_data_loop(job, "loop/offset", NULL);
-    return rc;
+    return rc < 0 ? rc : wait_for_data_loop(job, "loop/offset", NULL);
 }
 
 int replica_device_down(const struct replica_job *job)
