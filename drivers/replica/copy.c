@@ -7,6 +7,7 @@
 
 #include "drivers/replica/replica_int.h"
 #include "drivers/volume/deleted.h"
+#include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/quota.h"
 #include "lib/base/log.h"
@@ -103,6 +104,12 @@ int replica_copy_open(const struct replica_job *job, bool create, struct replica
     if (rc < 0 && rc != -E_EXISTS)
         return rc;
     err_clear(job->err);
+    /* A synchronous write to Btrfs does not store that a preallocated block has been written. */
+    const uint32_t magic = mount_magic(parent_fd);
+    if (call->action != REPLICA_INSPECT && magic != MOUNT_MAGIC_EXT4 && magic != MOUNT_MAGIC_XFS)
+        return err_set(job->err, E_UNSUPPORTED,
+                       "%s is not on ext4 or XFS; give the StorageClass a data disk that is",
+                       call->directory);
     rc = open_existing(job, parent_fd, copy);
     return rc == 0 && create && !copy->exists ? create_empty(job, parent_fd, copy) : rc;
 }

@@ -7,8 +7,8 @@
 
 #include "drivers/replica/replica_int.h"
 #include "kernel-glue/abi/loop_device.h"
-#include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
+#include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 
@@ -176,13 +176,18 @@ static int wait_for_data_loop(const struct replica_job *job, const char *name, c
 }
 
 /* The kernel panics if a request succeeds after DRBD has given it up. And until DRBD has closed the
- * disk, resuming would write a new generation to it. */
+ * disk, resuming would write a new generation to it. But writes that wait for room in the activity
+ * log keep the disk open until then, so that wait must not prevent it. */
 int replica_device_detach(const struct replica_job *job, const struct drbd_status *status)
 {
     int rc = wait_for_data_loop(job, "inflight", "0 \n");
     if (rc == 0 && status->disk != DRBD_DISKLESS)
         rc = replica_host_run(job, NULL, "drbdsetup-84 detach %u --force", job->minor);
-    return rc < 0 ? rc : wait_for_data_loop(job, "loop/offset", NULL);
+    if (rc == 0 && wait_for_data_loop(job, "loop/offset", NULL) < 0) {
+        log_warn("/dev/drbd%u resumes before it has closed its disk", job->minor);
+        err_clear(job->err);
+    }
+    return rc;
 }
 
 int replica_device_down(const struct replica_job *job)
@@ -256,19 +261,13 @@ static int prepare_metadata(const struct replica_job *job, const struct replica_
 }
 
 /* DRBD takes a block for copied once the peer has written it, without a flush during a
- * resynchronization, and otherwise even if the flush fails. So no write may stay in a cache. Btrfs
- * would not store that a preallocated block has been written. */
+ * resynchronization, and otherwise even if the flush fails. So no write may stay in a cache. */
 static int attach(const struct replica_job *job, const struct replica_copy *copy)
 {
     CLEANUP_FD int metadata_fd = -1, data_fd = -1;
     const unsigned metadata = loop_number(job, REPLICA_METADATA),
                    data = loop_number(job, REPLICA_DATA);
     int rc;
-    const uint32_t magic = mount_magic(copy->dir_fd);
-    if (magic != MOUNT_MAGIC_EXT4 && magic != MOUNT_MAGIC_XFS)
-        return err_set(job->err, E_UNSUPPORTED,
-                       "%s is not on ext4 or XFS; give the StorageClass a data disk that is",
-                       job->call->directory);
     if (loop_device_open(metadata, copy->fds[REPLICA_METADATA], &metadata_fd) < 0 ||
         loop_device_open(data, copy->fds[REPLICA_DATA], &data_fd) < 0)
         return err_set_errno(job->err, "cannot set up /dev/loop%u and /dev/loop%u", metadata, data);

@@ -179,6 +179,24 @@ def abandoning_ends_an_unmount_that_hangs(g: Guest) -> None:
     g.act("a", "demote,down")
 
 
+def abandoning_ends_writes_that_wait_for_the_activity_log(g: Guest) -> None:
+    """The log has room for 1,237 extents of 4 MiB, and each stays in use until the peer has responded."""
+    extents = 1300
+    g.act("a", f"promote {INITIAL} mib={4 * extents}")
+    g.act("b", f"join {INITIAL} mib={4 * extents}")
+    connect(g)
+    g.start("holder", f"exec sleep 1000 <{DEVICES['a']}")  # the last close would write the pages
+    g.sh(f"echo 0 >/proc/sys/vm/dirty_writeback_centisecs; for i in $(seq 0 {extents - 1}); do "
+         f"dd if=/dev/zero of={DEVICES['a']} bs=4k count=1 seek=$((i * 1024)) conv=notrunc status=none; done")
+    g.set_online(False)
+    g.start("writer", f"exec sync {DEVICES['a']}")
+    until(g.status, lambda s: "suspended" in s[0])
+    g.sh(f"echo 500 >/proc/sys/vm/dirty_writeback_centisecs; grep ^{MINOR}: /proc/drbd")
+    assert "resumes before it has closed its disk" in g.sh("replica_step a abandon")
+    assert g.result("writer").endswith("exit=137")
+    g.act("a", "demote,down")
+
+
 def a_shutdown_removes_mounted_suspended_and_secondary_devices(g: Guest) -> None:
     for online in True, False:
         create(g)
@@ -281,11 +299,11 @@ def the_size_of_a_claim_fits(g: Guest) -> None:
 
 
 def a_full_disk_stops_only_creation_and_growth(g: Guest) -> None:
-    assert g.attempt("a", f"promote {INITIAL} mib=4096").startswith("no space left")
+    assert g.attempt("a", f"promote {INITIAL} mib=8192").startswith("no space left")
     assert g.inspect("a")["state"] == "none" and int(g.sh("du -sm /a/volumes").split()[0]) < 4
     create(g)
     suspend(g)
-    g.sh("fallocate -l 4G /a/volumes/filler || true; cat /dev/zero >/a/volumes/rest || true")
+    g.sh("fallocate -l 8G /a/volumes/filler || true; cat /dev/zero >/a/volumes/rest || true")
     assert g.attempt("a", "promote verify=1 mib=48 state=5").startswith("no space left")
     g.sh(f"dd if=/dev/urandom of={files('a')}/file bs=1M count=10 conv=fsync")
     assert g.inspect("a")["state"] == "5" and g.attempt("a", "connect mib=48").startswith("no space left")
@@ -376,7 +394,8 @@ def cleaned(step: Callable[[Guest], None]) -> Callable[[Guest], None]:
 STEPS = [an_unused_host_loads_nothing_and_says_what_it_lacks, invalid_calls_are_refused, a_new_volume_sends_only_what_was_written_and_moves,
          calls_run_in_their_order, a_partition_suspends_writes_until_the_peer_returns,
          a_resumed_primary_starts_a_generation_and_sends_its_writes_later, abandoning_kills_a_writer_before_its_write_is_acknowledged,
-         abandoning_ends_an_unmount_that_hangs, a_shutdown_removes_mounted_suspended_and_secondary_devices,
+         abandoning_ends_an_unmount_that_hangs, abandoning_ends_writes_that_wait_for_the_activity_log,
+         a_shutdown_removes_mounted_suspended_and_secondary_devices,
          unmounting_reaches_other_namespaces, discards_and_zeroes_leave_no_holes,
          a_growth_sends_only_what_is_written, a_suspended_primary_grows_without_its_peer,
          an_interrupted_growth_or_creation_is_completed, the_size_of_a_claim_fits,

@@ -52,7 +52,7 @@ class Guest:
         (directory / "initramfs").write_bytes(subprocess.check_output([TOP / "image/rootfs/mkcpio", root]))
         drives = []
         for side in DISKS:
-            run("truncate", "-s", "3G", directory / side)
+            run("truncate", "-s", "6G", directory / side)
             # Their sectors differ.
             drives += ["-drive", f"file={directory / side},format=raw,if=none,id={side},cache=unsafe", "-device",
                        f"virtio-blk-pci,drive={side}" + (",logical_block_size=4096,physical_block_size=4096" if side == "b" else "")]

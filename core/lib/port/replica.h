@@ -59,9 +59,10 @@ enum replica_action {
      *   2. With `verify`: -E_CONFLICT unless the disk is attached and UpToDate.
      *   3. If it is not, takes the device down; `create` applies.
      *   4. Stores `state`.
-     *   5. Grows the files and the device to device_bytes, and attaches the disk if need be.
+     *   5. Grows the files to device_bytes, and attaches the disk if need be.
      *   6. Resumes suspended I/O, and promotes. Only with `force` may the disk be Outdated, and
      *      it may never be Inconsistent; that is -E_CORRUPT, before step 4.
+     *   7. Grows the device.
      * If only the growth fails, the other steps are still made; REPLICA_CONNECT tries it again. */
     REPLICA_PROMOTE,
     /* Makes the copy a secondary without a connection: takes the device down, applies `create`,
