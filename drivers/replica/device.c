@@ -8,7 +8,6 @@
 #include "drivers/replica/replica_int.h"
 #include "kernel-glue/abi/loop_device.h"
 #include "kernel-glue/abi/path.h"
-#include "lib/base/log.h"
 #include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 
@@ -177,17 +176,19 @@ static int wait_for_data_loop(const struct replica_job *job, const char *name, c
 
 /* The kernel panics if a request succeeds after DRBD has given it up. And until DRBD has closed the
  * disk, resuming would write a new generation to it. But writes that wait for room in the activity
- * log keep the disk open until then, so that wait must not prevent it. */
+ * log keep it open until DRBD resumes. The metadata is then left as a power cut would leave it. */
 int replica_device_detach(const struct replica_job *job, const struct drbd_status *status)
 {
     int rc = wait_for_data_loop(job, "inflight", "0 \n");
     if (rc == 0 && status->disk != DRBD_DISKLESS)
         rc = replica_host_run(job, NULL, "drbdsetup-84 detach %u --force", job->minor);
-    if (rc == 0 && wait_for_data_loop(job, "loop/offset", NULL) < 0) {
-        log_warn("/dev/drbd%u resumes before it has closed its disk", job->minor);
-        err_clear(job->err);
-    }
-    return rc;
+    if (rc < 0 || wait_for_data_loop(job, "loop/offset", NULL) == 0)
+        return rc;
+    err_clear(job->err);
+    const unsigned metadata = loop_number(job, REPLICA_METADATA);
+    return loop_device_disable(metadata) < 0
+               ? err_set_errno(job->err, "cannot disable /dev/loop%u", metadata)
+               : 0;
 }
 
 int replica_device_down(const struct replica_job *job)

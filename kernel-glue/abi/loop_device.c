@@ -80,6 +80,14 @@ int loop_device_grow(unsigned number)
     return request(loop_device_path(number, path), LOOP_SET_CAPACITY, 0, 0);
 }
 
+/* No block fits into one sector. A limit of 0 would mean none. */
+int loop_device_disable(unsigned number)
+{
+    const struct loop_info64 info = {.lo_flags = LO_FLAGS_AUTOCLEAR, .lo_sizelimit = 512};
+    char path[LOOP_DEVICE_PATH_BYTES];
+    return request(loop_device_path(number, path), LOOP_SET_STATUS64, (unsigned long)&info, ENXIO);
+}
+
 int loop_device_remove(unsigned number)
 {
     return request("/dev/loop-control", LOOP_CTL_REMOVE, number, ENODEV);

@@ -191,10 +191,17 @@ def abandoning_ends_writes_that_wait_for_the_activity_log(g: Guest) -> None:
     g.set_online(False)
     g.start("writer", f"exec sync {DEVICES['a']}")
     until(g.status, lambda s: "suspended" in s[0])
-    g.sh(f"echo 500 >/proc/sys/vm/dirty_writeback_centisecs; grep ^{MINOR}: /proc/drbd")
-    assert "resumes before it has closed its disk" in g.sh("replica_step a abandon")
+    g.sh("echo 500 >/proc/sys/vm/dirty_writeback_centisecs")
+    g.act("a", "abandon")
     assert g.result("writer").endswith("exit=137")
-    g.act("a", "demote,down")
+    g.act("b", f"promote verify=1 mib={4 * extents}")
+    g.act("a", f"demote,join mib={4 * extents}")
+    g.set_online(True)
+    for side in "ab":
+        g.act(side, "connect")
+    until(g.status, lambda s: s[0].startswith(("SyncTarget", "StandAlone")))
+    assert g.status()[0].startswith("SyncTarget"), "a split brain"
+    assert int(re.findall(r" oos:(\d+)", g.sh("cat /proc/drbd"))[0]) > 4096 * 1000, "the extents of the log are not copied"
 
 
 def a_shutdown_removes_mounted_suspended_and_secondary_devices(g: Guest) -> None:
