@@ -318,6 +318,7 @@ def file_systems_that_have_stopped_are_reported(m: Machine) -> None:
     for name in FAILING:
         m.monitor(f"drive_del {name}")  # the disk stays, and fails each request
         m.node.run(name, "! dd if=/dev/zero of=/v/file bs=4k count=1 conv=fsync 2>&1")
+        m.node.run(name, "! (touch /v && sync /v) 2>&1")  # a failed read alone does not stop XFS
     for name in FAILING:
         m.wait_disk(name, "Failed", "the kernel has found errors", writable=True)
 
