@@ -168,6 +168,7 @@ static void tend(const struct json *claim)
         sim_trace("%s", promote(&v, survivor) ?: "the survivor is promoted");
     } else if (!has_whole_copy(&v)) {
         v.volume->deletable = true;
+        volumes_give_up_replicated(v.volume->name);
         volumes_delete_claim(v.claim);
     }
 }

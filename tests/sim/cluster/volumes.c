@@ -247,6 +247,12 @@ void volumes_give_up(int machine)
     }
 }
 
+void volumes_give_up_replicated(const char *name)
+{
+    EACH (v)
+        v->given_up |= cstr_eq(v->name, name);
+}
+
 void volumes_allow_deletion(const char *pod, bool allowed)
 {
     set_member(&deletable_pods, pod, allowed);

@@ -44,7 +44,8 @@ void volumes_allow_restore(const char *claim, const char *backup);
 void volumes_check_replacement(int machine, const char *directory, const char *uid);
 void volumes_check_restored(const char *uid);
 
-void volumes_give_up(int machine); /* its disk is about to be wiped */
+void volumes_give_up(int machine);                 /* its disk is about to be wiped */
+void volumes_give_up_replicated(const char *name); /* all its copies are lost */
 /* The owner asks for the deletion of this pod's volume, or has taken that back in time. */
 void volumes_allow_deletion(const char *pod, bool allowed);
 const char *volumes_delete_claim(const struct json *claim); /* and its pod */
