@@ -9,8 +9,9 @@
  *
  *  1. Halves that the kernel holds to be equal are equal.
  *  2. The node mounts all that it has acknowledged, unless its owner has chosen a half, or neither
- *     the record nor the half's partner shows that it is old. Without a record, no half that has
- * had a partner is mounted on its own word. The order in which members appear decides nothing.
+ *     the record nor the half's partner shows that it is old. Without a record, no half that
+ *     has had a partner is mounted on its own word. The order in which members appear decides
+ *     nothing.
  *  3. No acknowledged write is overwritten without the owner's order.
  *  4. With working disks and the owner's answers, the mirror becomes whole again.
  *

@@ -7,6 +7,7 @@
 #include "tests/sim/cluster/backups.h"
 #include "tests/sim/cluster/encryption.h"
 #include "tests/sim/cluster/existing_disks.h"
+#include "tests/sim/cluster/mirrors.h"
 #include "tests/sim/cluster/pods.h"
 #include "tests/sim/cluster/replicas.h"
 #include "tests/sim/cluster/restic.h"
@@ -98,6 +99,7 @@ void machine_wipe(struct machine *m)
     if (m->control)
         backups_lose_holder();
     replicas_wipe(m->id);
+    mirrors_wipe(m->id);
     containers_wipe(m->id);
     slots_erase(m);
     world_remove(m->id, DATA_DIR);
@@ -131,7 +133,8 @@ static long serve_call(int machine, int operation, void *argument)
 {
     if (operation == APPLIANCE_CALL)
         return slots_serve(&machines[machine], argument) || restic_serve(machine, argument) ||
-               encryption_serve(machine, argument) || existing_disks_serve(argument);
+               encryption_serve(machine, argument) || existing_disks_serve(argument) ||
+               mirrors_serve(machine, argument);
     if (replicas_serve(machine, (enum table_call)operation, argument))
         return 0;
     const long table = containers_call(machine, operation, argument);

@@ -10,6 +10,7 @@
 #include "tests/sim/cluster/faults.h"
 #include "tests/sim/cluster/machines.h"
 #include "tests/sim/cluster/maintenance.h"
+#include "tests/sim/cluster/mirrors.h"
 #include "tests/sim/cluster/nodes.h"
 #include "tests/sim/cluster/pods.h"
 #include "tests/sim/cluster/power.h"
@@ -60,6 +61,7 @@ static const struct action operation_rows[] = {
     {"undelete", volume_undelete},
     {"encrypt", encryption_use_volume},
     {"existing-disk", existing_disks_use},
+    {"mirror", mirrors_use},
     {"reinstall", nodes_reinstall},
     {"reboot", power_reboot},
     {"shutdown", power_shut_down_each},
@@ -87,9 +89,10 @@ static const char *is_healthy(void)
 }
 
 static const char *(*const conditions[])(void) = {
-    machines_converged,  volumes_start_empty, configuration_converged, pods_converged,
-    workloads_converged, volumes_converged,   writes_converged,        credentials_converged,
-    is_healthy,          backups_converged,   upgrade_converged,       replicated_converged,
+    machines_converged,   volumes_start_empty, configuration_converged, pods_converged,
+    workloads_converged,  volumes_converged,   writes_converged,        credentials_converged,
+    mirrors_converged,    is_healthy,          backups_converged,       upgrade_converged,
+    replicated_converged,
 };
 
 /* All must hold in one pass. The one that has failed is tried first, which saves requests. */
