@@ -24,8 +24,8 @@ DISK_MIB = 96
 # The halves of each have the serials NAME-1 and NAME-2.
 SOUND = ["ext4", "md", "last", "short", "both", "large"]
 UNFIT = {"typo": "selects no other disk", "small": "is too small", "mixed": "sectors of 512 bytes", "photos": 'existing disk "photos"'}
-MANY = "storage: " + json.dumps({"existing_disks": {"photos": {"label": "PHOTOS"}}, "data_disks": {"clash": {"disk": {"serial": "photos-2"}}} | {
-    name: {"disk": {"serial": f"{name}-1"}, "mirror": {"serial": f"{name}-2"}} for name in (*SOUND, *UNFIT, "lone")}}) + "\n"
+MANY = {"existing_disks": {"photos": {"label": "PHOTOS"}}, "data_disks": {"clash": {"disk": {"serial": "photos-2"}}} | {
+    name: {"disk": {"serial": f"{name}-1"}, "mirror": {"serial": f"{name}-2"}} for name in (*SOUND, *UNFIT, "lone", "origin")}}
 SMALL_MIB, BAD_MIB = 66, 50
 
 
@@ -341,18 +341,34 @@ def the_rescue_page_opens_either_half(m: Mirrored) -> None:
     m.check_untouched()
 
 
-def the_half_that_was_given_up_is_imported_after_a_reset(m: Mirrored) -> None:
+def a_choice_that_was_not_needed_does_not_apply_later(m: Mirrored) -> None:
+    def offered() -> str:
+        return str(m.node.wait_disk("bulk", "Refused", "may be out of date")["mirror"]["members"][0]["useCode"])
     m.boot(m.drives("a"))
+    m.k("delete", "pods", "--all", "--grace-period=1")
+    m.protect("a")
+    code = offered()
+    m.plug("b")
+    m.wait_mirror("Degraded", disk="Stale", mirror="Current")
+    record = m.host("cat /host/state/disks/bulk.json")
+    m.set_disks(bulk={"use_half": code})
+    m.node.until(lambda: m.host("cat /host/state/disks/bulk.json"), lambda now: now != record)
+    m.detach("b")
+    assert offered() != code
+    m.check_untouched()
+
+
+def the_half_that_was_given_up_is_imported_after_a_reset(m: Mirrored) -> None:
     volume, seen = m.node.volume("data"), len(m.console())
     m.k("create", "--raw", "/apis/machine.keelson.dev/v1alpha1/nodemachines/node1/reset", "-f", "-", input=json.dumps(
         {"nodeUID": m.node.get("node", "node1")["metadata"]["uid"], "keepConfiguration": True, "force": True}))
     m.wait_ready(after=seen)
     m.node.wait_disk("bulk", "Refused", "or from before a reset")
+    m.load_images("busybox")
     m.follow("Add a mirror", 0)
     m.shell.run("docs/storage/data-disks.md", "Move a disk, or use it after a reset")
-    m.shell.run("docs/storage/data-disks.md", "2. Use it")
-    m.load_images("busybox")
     m.use_only_half()
+    m.shell.run("docs/storage/data-disks.md", "2. Use it")
     m.node.apply(pods.thing("PersistentVolume", "old", spec={
         key: volume["spec"][key] for key in ("accessModes", "capacity", "local", "nodeAffinity", "storageClassName")}))
     m.new_pod("32Mi")
@@ -376,7 +392,7 @@ def many_drives(m: Mirrored, **faults: tuple[int, str]) -> str:
         text = m.scsi(disk, disk + (",logical_block_size=4096,physical_block_size=4096" if disk in ("large-1", "large-2", "mixed-2") else ""))
         sector, iotypes = faults.get(disk.replace("-", "_"), (0, ""))
         return m.faulty(disk, text, sector, *iotypes.split()) if iotypes else text
-    disks = [f"{name}-{half}" for name in (*SOUND, *UNFIT, "lone", "moved") for half in (1, 2)]
+    disks = [f"{name}-{half}" for name in (*SOUND, *UNFIT, "lone", "origin") for half in (1, 2)]
     return " ".join(drive(disk) for disk in disks if disk != "typo-2")
 
 
@@ -385,8 +401,8 @@ def only_a_suitable_second_disk_causes_a_conversion(m: Mirrored) -> None:
     m.protect("photos-2")
     m.boot(many_drives(m))
     m.load_images("busybox")
-    m.node.apply(pods.thing("NodeConfiguration", "node1-disks", "machine.keelson.dev/v1alpha1", spec={"nodeName": "node1", "config": {
-        "storage": {"data_disks": {"origin": {"disk": {"serial": "moved-1"}, "mirror": {"serial": "moved-2"}}}}}}))
+    m.node.apply(pods.thing("NodeConfiguration", "node1-disks", "machine.keelson.dev/v1alpha1", spec={
+        "nodeName": "node1", "config": {"storage": MANY}}))  # the same as in keelson.yaml
     for name in *SOUND, "lone", "origin":
         m.wait_mirror("Synchronized", name)
     for name, why in UNFIT.items():
@@ -398,17 +414,23 @@ def only_a_suitable_second_disk_causes_a_conversion(m: Mirrored) -> None:
 
 
 def both_halves_are_imported_without_a_copy(m: Mirrored) -> None:
-    before = m.disk("moved-2").partitions()
-    m.set_disks(origin=None, moved={"disk": {"serial": "moved-1"}, "mirror": {"serial": "moved-2"}, "import": m.node.disks()["origin"]["id"]})
+    """Under a new name, once the last pod has let go of them."""
+    before = m.disk("origin-2").partitions()
+    m.host("cd /host/state/disks/origin; (until [ -e /done ]; do sleep 1; done) >/dev/null 2>&1 &")
+    m.set_disks(origin=None, moved={"disk": {"serial": "origin-1"}, "mirror": {"serial": "origin-2"}, "import": m.node.disks()["origin"]["id"]})
+    m.node.until(m.node.disks, lambda disks: "origin" not in disks)
+    m.node.wait_disk("moved", "Refused", "is in use")
+    m.host("touch /done")
     m.wait_mirror("Synchronized", "moved", disk="Current", mirror="Current")
-    same(m.disk("moved-2").partitions(), before)
+    same(m.disk("origin-2").partitions(), before)
 
 
 def a_working_member_is_replaced_and_the_other_removed(m: Mirrored) -> None:
     m.disk("new", SMALL_MIB)
     m.attach("new", "new")
     m.set_disks(moved={"disk": {"serial": "new"}})
-    m.node.until(lambda: m.wait_mirror("Synchronized", "moved"), lambda mirror: "new" in [member["serial"] for member in mirror["members"]])
+    m.node.until(lambda: m.wait_mirror("Synchronized", "moved", disk="Current", mirror="Current"),
+                 lambda mirror: "new" in [member["serial"] for member in mirror["members"]])
     m.set_disks(moved={"mirror": None})
     m.node.until(lambda: m.host("cat /proc/mdstat"), lambda arrays: arrays.count("[2/1]") == 1)
     m.stop()
@@ -420,7 +442,7 @@ def one_bad_half_keeps_no_mirror_from_mounting(m: Mirrored) -> None:
     os.truncate(m.disk("short-1").path, (SMALL_MIB - 2) * MIB)
     m.disk("lone-2").path.unlink()  # a blank disk takes its place
     m.boot(many_drives(m, ext4_1=(2050, "read"), md_1=(136, "read"), last_1=(last, "read write"),
-                       both_1=(unused, "read"), both_2=(unused, "read"), lone_1=(unused, "read")))
+                       both_1=(unused, "read"), both_2=(unused, "read"), lone_1=(unused, "read write")))
     m.pod_number += 1
     for name in SOUND:
         m.node.until(lambda: m.host(f"cat /host/state/disks/{name}/note || true"), lambda text: text == f"{name}\n")
@@ -437,9 +459,15 @@ def a_check_that_stops_early_does_not_count(m: Mirrored) -> None:
     assert "lastCheckTime" not in m.node.until(lambda: m.wait_mirror("Synchronized", "both"), lambda mirror: "stopped early" in mirror.get("message", ""))
 
 
-def a_read_error_of_the_only_half_is_reported(m: Mirrored) -> None:
-    array = m.node.disks()["lone"]["device"]
-    m.host(f"! dd if=/host{array} of=/dev/null bs=1M skip={BAD_MIB - 1} count=1")
+def a_read_error_of_the_only_half_stops_the_rebuild_and_no_write(m: Mirrored) -> None:
+    m.set_disks(lone={"mirror_wipe": next(member["wipeCode"] for member in m.wait_mirror("Degraded", "lone")["members"] if "wipeCode" in member)})
+    m.node.until(lambda: m.wait_mirror("Degraded", "lone", disk="Current", mirror="Rebuilding"), lambda mirror: "has stopped" in mirror["message"])
+    m.host(f"! dd if=/host{m.node.disks()['lone']['device']} of=/dev/null bs=1M skip={BAD_MIB - 1} count=1")
+    m.host("cd /host/state/disks/lone && echo 0 >note && sync note")
+
+
+def a_write_error_of_the_only_half_is_reported(m: Mirrored) -> None:
+    m.host(f"! dd if=/dev/zero of=/host{m.node.disks()['lone']['device']} bs=4k seek={(BAD_MIB - 1) * 256} count=1 conv=notrunc,fsync")
     m.node.wait_event("node1", "so the kernel refuses writes")
     m.node.until(lambda: m.host("cd /host/state/disks/lone && echo 1 >note && sync note && echo written || true"), lambda said: said == "written\n")
 
@@ -451,10 +479,11 @@ PARTS = {
                         a_failed_member_is_replaced_by_a_disk_with_data, the_owner_goes_back_to_the_other_half]),
     "halves": (MIRRORED, [a_new_data_disk_is_mirrored_at_once, one_half_boots_alone_and_the_other_then_waits,
                           the_owner_chooses_the_old_half_and_the_newer_is_kept, halves_that_were_both_current_and_ran_apart_wait,
-                          the_rescue_page_opens_either_half, the_half_that_was_given_up_is_imported_after_a_reset]),
-    "faults": (MANY, [only_a_suitable_second_disk_causes_a_conversion, both_halves_are_imported_without_a_copy,
+                          the_rescue_page_opens_either_half, a_choice_that_was_not_needed_does_not_apply_later,
+                          the_half_that_was_given_up_is_imported_after_a_reset]),
+    "faults": (f"storage: {json.dumps(MANY)}\n", [only_a_suitable_second_disk_causes_a_conversion, both_halves_are_imported_without_a_copy,
                       a_working_member_is_replaced_and_the_other_removed, one_bad_half_keeps_no_mirror_from_mounting, a_check_that_stops_early_does_not_count,
-                      a_read_error_of_the_only_half_is_reported]),
+                      a_read_error_of_the_only_half_stops_the_rebuild_and_no_write, a_write_error_of_the_only_half_is_reported]),
 }
 
 

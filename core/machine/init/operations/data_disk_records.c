@@ -30,6 +30,7 @@ static const struct {
     {"checked", offsetof(struct data_disk_record, history.checked_s)},
     {"mismatchedSectors", offsetof(struct data_disk_record, history.mismatched_sectors)},
     {"wentBack", offsetof(struct data_disk_record, history.went_back)},
+    {"spentCode", offsetof(struct data_disk_record, history.spent_code)},
     {"checkAt", offsetof(struct data_disk_record, history.check_at)},
 };
 

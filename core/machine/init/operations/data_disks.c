@@ -216,6 +216,8 @@ int operation_data_disks_status(struct operation_call *call, struct err *err)
         return rc;
     if (call->appliance)
         store_former_disks(call);
+    if (call->appliance && rc == 0)
+        mirror_stop_abandoned(call, d.all);
     for (const char *const *dir = sysfs_list(a, pattern); call->appliance && *dir; dir++)
         if (!json_get(d.all, sysfs_name(*dir)) && data_disk_is_mounted(*dir)) {
             plan(&d, sysfs_name(*dir), rc == 0);

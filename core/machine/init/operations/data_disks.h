@@ -7,9 +7,9 @@
 
 #include "machine/init/operations/operations.h"
 
-/* Writes to no data disk. Result: {disks}, as status.dataDisks of a NodeMachine. A disk has
- * `due: true` if the next operation has a step to take, which `phase` then names. The
- * steps of a mirror differ in `step`.
+/* Writes to no configured data disk. Result: {disks}, as status.dataDisks of a NodeMachine. A disk
+ * has `due: true` if the next operation has a step to take, which `phase` then names. The steps of
+ * a mirror differ in `step`.
  * Arguments, if any: {former: {NAME: ID}}, the former disks of machine/install/data_disk_choice.h.
  * It stores them first, also for names that are not configured yet. */
 int operation_data_disks_status(struct operation_call *call, struct err *err) MUST_CHECK;

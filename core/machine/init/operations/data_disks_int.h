@@ -52,7 +52,8 @@ struct data_disk_record {
         int64_t check_at; /* the sector at which a check would resume; 0: none has begun */
         int64_t mismatched_before, mismatched_so_far; /* the check's last start; and check_at */
         int64_t check_stopped;                        /* 1: the last check has ended early */
-        int64_t went_back; /* 1 until its copies of replicated volumes have been given up */
+        int64_t went_back;  /* 1 until its copies of replicated volumes have been given up */
+        int64_t spent_code; /* a hash of the `use_half` that it was last mounted with; or 0 */
     } history;
 };
 
@@ -160,7 +161,8 @@ void mirror_plan_without(struct data_disk *d, const struct data_disk_candidate *
 void mirror_report_plain(struct data_disk *d, const char *path);
 /* Why `mirror` selects no disk that could mirror the one at `path`; NULL: it does. */
 const char *mirror_find_obstacle(struct data_disk *d, const char *path);
-/* /dev/md_NAME; "" if out of memory. */
+/* /dev/md_NAME; "" if out of memory. MIRROR_ARRAYS matches each, and no name that mdadm picks. */
+#define MIRROR_ARRAYS "/dev/md_????????????????????"
 const char *mirror_array_path(struct arena *a, const char *id);
 /* Whether the configuration asks for a mirror, and no rollback can meet it. */
 bool mirror_is_due(const struct data_disk *d);
@@ -168,6 +170,8 @@ bool mirror_is_due(const struct data_disk *d);
 /* mirror_steps.c */
 int mirror_take_step(struct data_disk *d, struct err *err) MUST_CHECK;
 void mirror_stop_if_unused(struct data_disk *d);
+/* Stops the arrays that outlived their names because pods still used them. Needs the lock. */
+void mirror_stop_abandoned(struct operation_call *call, const struct json *configured);
 /* Mounts a half's file system without md, so nothing is written. */
 int mirror_mount_read_only(struct arena *a, const char *disk, const char *mount_point,
                            struct err *err) MUST_CHECK;

@@ -15,7 +15,7 @@
 #include "machine/init/operations/data_disks_int.h"
 #include "machine/install/volume.h"
 
-#define BROKEN "the only half of its mirror has had an I/O error, so the kernel refuses writes"
+#define BROKEN "the only half of its mirror has failed a write, so the kernel refuses writes"
 
 enum { SETTLED_AFTER_S = 30, CHECK_INTERVAL_S = 30 * 24 * 3600, CHECK_SAVED_PARTS = 20 };
 
@@ -479,6 +479,19 @@ static void report_array(struct view *v)
         plan_check(v, action, done, total);
 }
 
+/* A `use_half` that was not needed, as when the other half returned first, must not choose its half
+ * at a later boot. All codes depend on this value. */
+static void plan_spending_code(struct data_disk *d)
+{
+    const struct str code = json_path_str(d->config, "use_half");
+    const int64_t spent = code.n ? (int64_t)(str_hash_stable(code) >> 16) : 0;
+    if (!spent || spent == d->record.history.spent_code)
+        return;
+    d->mirror.history.spent_code = spent;
+    d->step = DATA_DISK_STEP_CHANGE_MIRROR;
+    d->mirror.plan.step = MIRROR_STEP_RECORD;
+}
+
 const char *mirror_plan_mounted(struct data_disk *d, bool locked)
 {
     struct view v;
@@ -508,6 +521,8 @@ const char *mirror_plan_mounted(struct data_disk *d, bool locked)
     json_set_cstr(v.a, d->status, "device", d->mirror.array);
     if (selector)
         report_array(&v);
+    if (!d->step)
+        plan_spending_code(d);
     return NULL;
 }
 
@@ -563,8 +578,9 @@ static void make_use_code(struct data_disk *d, const struct data_disk_candidate 
     const struct data_disk_request request = data_disk_request_of(d);
     const struct mirror_half *half = c->half;
     struct data_disk_inspection found;
-    const char *text = arena_printf(d->call->arena, "use %s %d %lld %lld", half->id, half->number,
-                                    (long long)half->events, (long long)half->time_s);
+    const char *text = arena_printf(d->call->arena, "use %s %d %lld %lld %lld", half->id,
+                                    half->number, (long long)half->events, (long long)half->time_s,
+                                    (long long)d->record.history.spent_code);
     sha256_of(str_of(text ? text : ""), found.digest);
     data_disk_wipe_code(c, &found, &request, ret_code);
 }

@@ -63,13 +63,35 @@ int mirror_mount_read_only(struct arena *a, const char *disk, const char *mount_
     return ext4_tools_mount_read_only(partition, mount_point, err);
 }
 
-void mirror_stop_if_unused(struct data_disk *d)
+static void stop_if_unused(const char *array)
 {
-    const char *array =
-        mirror_array_path(d->call->arena, d->mirror.id ? d->mirror.id : d->record.id);
     struct err why = {0};
     if (!raw_disk_is_claimed(array) && md_stop(array, &why) < 0)
-        log_warn("data disk %s: %s", d->name, why.text);
+        log_warn("cannot stop a mirror: %s", why.text);
+}
+
+void mirror_stop_if_unused(struct data_disk *d)
+{
+    stop_if_unused(mirror_array_path(d->call->arena, d->mirror.id ? d->mirror.id : d->record.id));
+}
+
+/* Also true if a record cannot be read. */
+static bool may_be_bound(struct operation_call *call, const struct json *configured,
+                         const char *array)
+{
+    struct data_disk_record r;
+    for (const struct json *m = json_first(configured); m; m = m->next)
+        if (data_disk_record_read(call, m->key.p, &r, NULL) < 0 ||
+            cstr_eq(mirror_array_path(call->arena, r.id), array))
+            return true;
+    return false;
+}
+
+void mirror_stop_abandoned(struct operation_call *call, const struct json *configured)
+{
+    for (const char *const *array = sysfs_list(call->arena, MIRROR_ARRAYS); *array; array++)
+        if (!may_be_bound(call, configured, *array))
+            stop_if_unused(*array);
 }
 
 static int add_half(struct data_disk *d, const struct data_disk_candidate *c, struct err *err)
