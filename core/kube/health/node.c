@@ -274,11 +274,12 @@ static void check_hardware(struct health_report *r, const struct json *node,
                               (long long)json_path_i64(t, "celsius", 0));
     for (const struct json *d = json_first(json_get(machine, "dataDisks")); d; d = d->next) {
         const char *phase = json_path_cstr(d, "phase");
+        const char *why = json_path_cstr(d, "message");
         const bool lost = cstr_eq(phase, "Missing") || cstr_eq(phase, "Failed");
         if (!cstr_eq(phase, "Ready"))
             health_report_add(r, about(node, lost, "Data disk not ready", NULL),
-                              "%s: the data disk %s is %s: %s", name, json_path_cstr(d, "name"),
-                              phase, json_path_cstr(d, "message"));
+                              "%s: the data disk %s is %s%s%s", name, json_path_cstr(d, "name"),
+                              phase, why[0] ? ": " : "", why);
         else if (json_path(d, "mirror.message"))
             health_report_add(r, about(node, false, "Mirror not synchronized", NULL),
                               "%s: the mirror of the data disk %s is %s: %s", name,

@@ -9,7 +9,7 @@ static int parse_time(struct str text, struct arena *a, struct cron *ret_time, s
 {
     text = text.n ? text : STR("00:00");
     if (text.n != 5 || text.p[2] != ':' || cron_parse_daily(text, NULL, a, ret_time, NULL) < 0)
-        return err_set(err, E_INVALID, "must be a time of day from 00:00 to 23:59");
+        return err_set(err, E_INVALID, "must be a time of day as HH:MM, from 00:00 to 23:59");
     return 0;
 }
 

@@ -26,6 +26,16 @@ static const char *describe_healthy(struct arena *a, const struct json *status)
     return "ok";
 }
 
+/* The screen cuts a long line, so the count needs room of its own. */
+static const char *describe_problems(struct arena *a, const struct health_report *report)
+{
+    const size_t count = json_count(report->problems);
+    const char *first = health_report_first(report);
+    const char *line =
+        count > 1 ? arena_printf(a, "%.300s (and %zu more)", first, count - 1) : NULL;
+    return line ? line : first;
+}
+
 static void sync_health(void *self, const struct json *machine, const struct json *node)
 {
     struct health *h = self;
@@ -45,8 +55,8 @@ static void sync_health(void *self, const struct json *machine, const struct jso
     }
     health_node_check(&report, node, status);
     const bool healthy = !a.failed && !json_count(report.problems);
-    const char *line =
-        healthy ? describe_healthy(&a, json_get(machine, "status")) : health_report_first(&report);
+    const char *line = healthy ? describe_healthy(&a, json_get(machine, "status"))
+                               : describe_problems(&a, &report);
     if (a.failed || json_count(report.problems) > report.unacknowledged)
         machine_agent_wake(h->agent, RECHECK_MS);
     if (cstr_eq(line, h->shown))

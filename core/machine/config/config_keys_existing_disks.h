@@ -15,6 +15,7 @@ const char *config_check_existing_disk(struct config_value *v);
                     "appliance mounts at `/state/existing/NAME`, by name"},                        \
     {"storage.existing_disks.*", .type = CONFIG_OBJECT, .check = config_check_existing_disk},      \
     {"storage.existing_disks.*.uuid", .type = CONFIG_TEXT, .max = 36, .default_text = "any",       \
+     .expected = "a UUID as in status.diskContents, without UUID=",                                \
      .description = "the file system's UUID. This or `label` is required"},                        \
     {"storage.existing_disks.*.label", .type = CONFIG_TEXT, .max = 384, .default_text = "any",     \
      .description = "the file system's label"},                                                    \

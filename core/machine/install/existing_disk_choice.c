@@ -37,6 +37,24 @@ bool existing_disk_is_bound(const struct json *entry, const struct json *binding
     return true;
 }
 
+static void explain_no_match(const struct json *contents, const struct json *entry, struct err *err)
+{
+    const struct str wanted = json_path_str(entry, "label");
+    for (const struct json *found = json_first(contents); found; found = found->next) {
+        const struct str label = json_path_str(found, "label");
+        if (str_eq_nocase(label, wanted) && !str_eq(label, wanted)) {
+            err_set(err, E_NOT_FOUND,
+                    "no file system matches, but %s has the label \"" STR_FMT "\". Correct the "
+                    "label's case, or connect the disk",
+                    json_path_cstr(found, "device"), STR_ARG(label));
+            return;
+        }
+    }
+    err_set(err, E_NOT_FOUND,
+            "no ext4, XFS, btrfs, exFAT or NTFS file system matches. Connect the disk, or "
+            "compare with status.diskContents");
+}
+
 const struct json *existing_disk_choose(const struct json *contents, const struct json *entry,
                                         const struct json *binding, struct err *err)
 {
@@ -69,8 +87,6 @@ const struct json *existing_disk_choose(const struct json *contents, const struc
                 json_path_cstr(other, "device"), json_path_cstr(binding, "uuid"),
                 json_path_cstr(binding, "serial"));
     else if (!chosen)
-        err_set(err, E_NOT_FOUND,
-                "no ext4, XFS, btrfs, exFAT or NTFS file system matches. Connect the disk, or "
-                "compare with status.diskContents");
+        explain_no_match(contents, entry, err);
     return chosen;
 }

@@ -35,7 +35,8 @@ static void the_first_problem_is_shown_until_it_ends(void **state)
         "{'status':{'processes':[{'name':'dns','lastError':'killed','lastErrorTime':'%s'}]}}", now);
     assert_string_equal(line_for("False", tree("{}")), "ok");
     assert_string_equal(line_for("False", tree("{}")), "unchanged");
-    assert_string_equal(line_for("True", crashed), "n has DiskPressure: full");
+    assert_string_equal(line_for("True", crashed), "n has DiskPressure: full (and 1 more)");
+    assert_string_equal(line_for("True", tree("{}")), "n has DiskPressure: full");
     assert_non_null(strstr(line_for("False", crashed), "the process dns failed"));
     script_turn(&fake.script, 61000);
     assert_string_equal(line_for("False", crashed), "ok");

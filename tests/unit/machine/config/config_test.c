@@ -284,6 +284,8 @@ static void what_is_wrong_is_named_with_its_place(void **state)
         {"dns:\n forward:\n - {domain: a, servers: [192.0.2.1]}\n - {domain: a, servers: [192.0.2.2]}", "line 4", "once"},
         {"dns: {rewrites: [{from: a, to: \"*.b\"}]}", "line 1", "without '*'"},
         {"storage: {existing_disks: {a: {serial: X}}}", "line 1", "the uuid or the label"},
+        {"storage: {existing_disks: {a: {uuid: UUID=9d2748a4-9bb6-4a83-80ac-0073bc6d03c3}}}",
+         "line 1", "without UUID="},
         {"storage: {existing_disks: {../a: {label: X}}}", "line 1", "DNS label"},
         {"storage: {data_disks: {Bulk: {disk: /dev/sdb}}}", "line 1", "DNS label"},
         {"storage: {data_disks: {a: {disk: /dev/sdb, mount_point: /a}}}", "line 1", "either disk"},

@@ -24,6 +24,9 @@ static void only_a_single_match_is_chosen(void **state)
     (void)state;
     assert_string_equal(chosen("[" ORIGINAL "]", BY_LABEL, NULL), "original");
     assert_string_equal(chosen("[" ORIGINAL "]", "{\"label\":\"photos\"}", NULL), "missing");
+    assert_non_null(strstr(err.text, "original has the label \"Photos\""));
+    assert_string_equal(chosen("[" ORIGINAL ",{}]", "{\"uuid\":\"EF-56\"}", NULL), "missing");
+    assert_non_null(strstr(err.text, "compare with status.diskContents"));
     assert_string_equal(chosen("[" ORIGINAL "," NAMESAKE "]", BY_LABEL, NULL), "refused");
     assert_string_equal(chosen("[" NAMESAKE "," COPY "]", "{\"uuid\":\"ab-12\"}", NULL), "copy");
     assert_string_equal(chosen("[" ORIGINAL "," COPY "]", "{\"uuid\":\"AB-12\"}", NULL), "refused");
