@@ -70,11 +70,14 @@ bool mount_sources_need_worker(const struct container_spec *s)
 
 /* ---- in the worker ---- */
 
-/* A directory in its place would keep the device from appearing when it is plugged in. */
+/* A directory in its place would keep the device from appearing when it is plugged in, or when its
+ * driver is enabled. */
 static bool names_a_device(const char *path)
 {
-    static const char *const patterns[] = {"/dev/tty*", "/dev/serial/*/?*", "/dev/disk/*/?*",
-                                           "/dev/dri/?*"};
+    static const char *const patterns[] = {
+        "/dev/tty*",        "/dev/serial/*/?*",  "/dev/disk/*/?*",    "/dev/dri/?*",
+        "/dev/accel/?*",    "/dev/snd/?*",       "/dev/input/event*", "/dev/video[0-9]*",
+        "/dev/media[0-9]*", "/dev/rfcomm[0-9]*", "/dev/uinput",       "/dev/ppp"};
     for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++)
         if (fnmatch(patterns[i], path, FNM_PATHNAME) == 0)
             return true;

@@ -19,6 +19,7 @@ from waiting import retry, until  # noqa: E402
 
 SOUND = "-audiodev none,id=silence -device intel-hda -device hda-duplex,audiodev=silence -device qemu-xhci"
 CAN_RAW, BLUETOOTH_HCI = "29 1", "31 1"
+DEVICES = {"early-uinput": "/dev/uinput", "early-ppp": "/dev/ppp", "early-input": "/dev/input/event0", "early-sound": "/dev/snd/controlC0"}
 
 
 class Machine(Pc):
@@ -69,6 +70,17 @@ def no_socket_or_device_file_loads_them(m: Machine) -> None:
     same(m.loaded(), set())
 
 
+def pods_wait_for_their_devices(m: Machine) -> None:
+    """A directory in a device's place would keep its driver from creating it."""
+    absent = {"camera": "/dev/video0", "npu": "/dev/accel/accel0"}
+    for name, path in (DEVICES | absent).items():
+        m.api().create(pods.pod(name, "test -c /v && echo device; sleep 3000", {"hostPath": {"path": path}}, nodeName="pc"))
+        pods.wait_event(m.api(), name, path)
+        m.inside(f"test ! -e /host{path}")
+    for name in absent:
+        m.api().delete("pod", name)
+
+
 def a_family_does_not_bring_its_protocols(m: Machine) -> None:
     m.enable("can")
     same(m.socket_error(CAN_RAW), errno.EPROTONOSUPPORT)
@@ -82,12 +94,13 @@ def they_work_once_named(m: Machine) -> None:
     same([m.socket_error(kind) for kind in (CAN_RAW, BLUETOOTH_HCI)], [0, 0])
     m.inside("/host/state/tools/mischief slcan && cd /host/dev && : <uinput && : <ppp && test -c input/event0")
     until(lambda: m.inside("cd /host/dev/snd; stat -c '%a %g' pcmC?D0p; true"), lambda found: found == "660 29\n" * 2)
+    until(lambda: {m.api().logs(name) for name in DEVICES}, lambda logs: logs == {"device\n"}, 300)
 
 
 if __name__ == "__main__":
     machine = Machine(Path(cluster.BUILD, "test-pod-drivers"))
     try:
-        sys.exit(steps.run([boot, no_device_loads_them, no_socket_or_device_file_loads_them, a_family_does_not_bring_its_protocols,
-                            they_work_once_named], machine))
+        sys.exit(steps.run([boot, no_device_loads_them, no_socket_or_device_file_loads_them, pods_wait_for_their_devices,
+                            a_family_does_not_bring_its_protocols, they_work_once_named], machine))
     finally:
         machine.down()
