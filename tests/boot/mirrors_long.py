@@ -447,6 +447,7 @@ def one_bad_half_keeps_no_mirror_from_mounting(m: Mirrored) -> None:
     for name in SOUND:
         m.node.until(lambda: m.host(f"cat /host/state/disks/{name}/note || true"), lambda text: text == f"{name}\n")
         m.host(f"cd /host/state/disks/{name} && echo more >>note && sync note")
+    m.node.wait_disk("moved", "Missing", "matches no disk")  # only its former members are attached
     m.wait_mirror("Synchronized", "last")
     m.wait_mirror("Synchronized", "large")
     m.wait_mirror("Degraded", "md", disk="Refused", mirror="Current")

@@ -18,9 +18,15 @@ static bool is_own(const char *id, const struct data_disk_request *r)
     return is_bound(id, r) || (id[0] && cstr_eq(id, r->former_id));
 }
 
+/* A mirror's former members have its ID too. Its record tells them apart: see mirror_plan.h. */
+static bool is_found_by_id(const struct data_disk_candidate *d, const struct data_disk_request *r)
+{
+    return is_bound(d->id, r) && !(d->half && r->mirrored);
+}
+
 static bool may_be_copy(const struct data_disk_candidate *d, const struct data_disk_request *r)
 {
-    return !r->selector_changed && is_bound(d->id, r) && !cstr_eq(d->serial, r->bound_serial);
+    return !r->selector_changed && is_found_by_id(d, r) && !cstr_eq(d->serial, r->bound_serial);
 }
 
 struct tally {
@@ -46,7 +52,7 @@ const struct data_disk_candidate *data_disk_choose(const struct data_disk_candid
         }
         add(&system, d, d->is_system && matches(d, r));
         add(&matching, d, !d->is_system && matches(d, r));
-        add(&bound, d, !d->is_system && is_bound(d->id, r));
+        add(&bound, d, !d->is_system && is_found_by_id(d, r));
         add(&both, d, !d->is_system && is_own(d->id, r) && matches(d, r));
     }
     if (both.count == 1)

@@ -342,8 +342,12 @@ static void find_spare(struct view *v, const struct json *selector, unsigned sec
         refuse_spare(v, count ? "Refused" : "Missing", describe_selection(v->a, selector, count));
         return;
     }
-    if (!locked || !sector_bytes)
+    if (!locked || !sector_bytes) {
+        refuse_spare(v, "Pending",
+                     locked ? "the current half's superblock cannot be read. Copy its volumes"
+                            : "waiting until work on a data disk has finished");
         return;
+    }
     const char *why = inspect_spare(v, sector_bytes);
     if (why) {
         refuse_spare(v, "Refused", arena_printf(v->a, "%s %s. Select another disk", c->path, why));

@@ -122,6 +122,24 @@ static void no_half_and_no_copy_from_before_is_mounted_as_a_plain_disk(void **st
     assert_int_equal(data_disk_decide(&disk, &found, false, &r).action, DATA_DISK_REFUSE);
 }
 
+static void wipe_applies_only_to_the_half_that_the_selector_matches(void **state)
+{
+    static const struct mirror_half half;
+    const struct data_disk_candidate disks[] = {
+        {.path = "/dev/sda", .model = "", .serial = "replaced", .id = "id", .half = &half},
+        {.path = "/dev/sdb", .model = "", .serial = "new", .id = "id", .half = &half}};
+    const struct data_disk_request r = {.selector.path = "/dev/sdb",
+                                        .bound_id = "id",
+                                        .bound_serial = "replaced",
+                                        .former_id = "",
+                                        .mirrored = true};
+    struct err err = {0};
+    (void)state;
+    assert_ptr_equal(data_disk_choose(disks, 2, &r, &err), &disks[1]);
+    assert_null(data_disk_choose(disks, 1, &r, &err));
+    assert_int_equal(err.code, E_NOT_FOUND);
+}
+
 static const struct json selector;
 static const struct mirror_record no_record,
     both = {
@@ -273,6 +291,7 @@ int main(void)
         cmocka_unit_test(a_new_half_never_passes_for_data_at_any_power_cut),
         cmocka_unit_test(a_damaged_superblock_is_no_half_and_no_blank_disk),
         cmocka_unit_test(no_half_and_no_copy_from_before_is_mounted_as_a_plain_disk),
+        cmocka_unit_test(wipe_applies_only_to_the_half_that_the_selector_matches),
         cmocka_unit_test(an_old_image_or_a_copy_of_a_half_is_not_assembled),
         cmocka_unit_test(a_half_that_is_alone_needs_the_record_or_the_owner),
         cmocka_unit_test(halves_that_are_one_update_apart_start_from_the_later_one),
