@@ -35,8 +35,8 @@ class Machine(UefiMachine):
         os.truncate(disk.path, 2048 * MIB)
         self.switch_on(f"{disk.drive('virtio-blk-pci,bootindex=1')} {medium} {NETWORK}")
 
-    def wait_installed(self) -> None:
-        self.wait_ready(after=self.wait("Keelson: installed on /dev/vda", SLOW).end())
+    def wait_installed(self, device: str = "/dev/vda") -> None:
+        self.wait_ready(after=self.wait(f"Keelson: installed on {device}", SLOW).end())
 
 
 def cd(path: Path, index: int = 0) -> str:
@@ -83,17 +83,31 @@ def iso(m: Machine) -> None:
     first_app.check("docs/install/iso.md", shell.dir / "admin.kubeconfig", ADDRESS)
 
 
+def use_setup_page(m: Machine, shell: pages.Shell, device: str) -> None:
+    shown = m.wait(rf"setup page  (https://{ADDRESS}:6443)\s+code +(\S+)\s+fingerprint \w+\s+curl pin +(\S+)\s", SLOW)
+    shell.env.update(SERVER=shown[1], CODE=shown[2], PIN=shown[3])
+    for block in pages.commands("docs/install/setup-page.md"):
+        shell.script(block.text.replace("/dev/vda", device))
+    m.wait_installed(device)
+
+
 def setup_page(m: Machine) -> None:
     """a node that the setup page has installed runs a first app"""
     shell = m.new_owner()
     m.boot(empty_disk(m, "target", 0), cd(make_media(shell.dir / "build", "iso")))
-    shown = m.wait(rf"setup page  (https://{ADDRESS}:6443)\s+code +(\S+)\s+fingerprint \w+\s+curl pin +(\S+)\s", SLOW)
-    shell.env.update(SERVER=shown[1], CODE=shown[2], PIN=shown[3])
-    shell.run("docs/install/setup-page.md", "With curl")
-    m.wait_installed()
+    use_setup_page(m, shell, "/dev/vda")
     first_app.check("docs/install/setup-page.md", shell.dir / "admin.kubeconfig", ADDRESS)
+
+
+def proxmox(m: Machine) -> None:
+    """a guest with the devices of the guide for Proxmox runs a first app"""
+    shell, disk = m.new_owner(), empty_disk(m, "target", 2048)
+    m.switch_on(f"-device virtio-scsi-pci {disk.drive('scsi-hd,bootindex=1')} -device i6300esb -watchdog-action reset "
+                f"{cd(make_media(shell.dir / 'build', 'iso'), 2)} {NETWORK}")
+    use_setup_page(m, shell, "/dev/sda")
+    first_app.check("docs/install/proxmox.md", shell.dir / "admin.kubeconfig", ADDRESS)
 
 
 if __name__ == "__main__":
     emulation.use_defaults_of_users()
-    sys.exit(Machine().run_steps([flashed, nocloud, stick, iso, setup_page]))
+    sys.exit(Machine().run_steps([flashed, nocloud, stick, iso, setup_page, proxmox]))

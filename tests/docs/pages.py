@@ -43,6 +43,7 @@ RUN_BY = {
     "docs/networking/https.md": GUIDES,
     "docs/networking/https.md#3. Send a request#1": TOUR,
     "docs/networking/pod-network.md": GUIDES,
+    "docs/networking/remote-access.md": "tests/boot/remote_access_long.py",
     "docs/operate/access.md": "tests/cluster/access/credentials_test.py",
     "docs/operate/address-changes.md": "tests/cluster/node/addresses_test.py",
     "docs/operate/certificates.md": "tests/cluster/access/ca_rotation_test.py",
