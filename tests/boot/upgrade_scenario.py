@@ -238,7 +238,11 @@ class Scenario:
                and status["observedGeneration"] == upgrade["metadata"]["generation"], upgrade)
 
     def upgrade_in_window(self) -> None:
-        """The window is first a day away, and is then moved to the next minute."""
+        """The image is first wrong. The window is first a day away, and is then moved to the next minute."""
+        def cannot_pull() -> None:
+            status = self.get("upgrade", self.kept_upgrade)["status"]
+            expect("failed to pull" in status.get("message", ""), status)
+
         def waits() -> None:
             status = self.get("upgrade", self.kept_upgrade)["status"]
             expect("waiting for spec.window" in status["message"] and datetime.fromisoformat(status["nextWindowTime"]) == opens, status)
@@ -246,10 +250,10 @@ class Scenario:
 
         spec = {"version": self.new, "image": self.publish(self.new)}
         opens = datetime.now(ZONE).replace(second=0, microsecond=0) + timedelta(days=1)
+        self.apply("Upgrade", self.kept_upgrade, version=self.new, image="127.0.0.1:1/mistyped:1", window=window_from(opens))
+        cluster.retry(cannot_pull, NODE_S, pause=3)
         self.apply("Upgrade", self.kept_upgrade, **spec, window=window_from(opens))
         cluster.retry(waits, NODE_S * len(self.nodes), pause=3)
-        said = self.cluster.kubectl(self.controls[0], *APPLY, input=manifest("Upgrade", self.kept_upgrade, {**spec, "version": self.bad}), check=False)
-        expect("immutable until the Upgrade has ended" in said, said)
         opens = datetime.now(ZONE).replace(second=0, microsecond=0) + timedelta(minutes=1)
         self.upgrade_spec["window"] = window_from(opens)
         self.upgrade(spec["image"])

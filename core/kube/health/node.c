@@ -276,12 +276,13 @@ static void check_hardware(struct health_report *r, const struct json *node,
         const char *phase = json_path_cstr(d, "phase");
         const char *why = json_path_cstr(d, "message");
         const bool lost = cstr_eq(phase, "Missing") || cstr_eq(phase, "Failed");
+        const bool degraded = str_is(json_path_str(d, "mirror.state"), "Degraded");
         if (!cstr_eq(phase, "Ready"))
             health_report_add(r, about(node, lost, "Data disk not ready", NULL),
                               "%s: the data disk %s is %s%s%s", name, json_path_cstr(d, "name"),
                               phase, why[0] ? ": " : "", why);
         else if (json_path(d, "mirror.message"))
-            health_report_add(r, about(node, false, "Mirror not synchronized", NULL),
+            health_report_add(r, about(node, degraded, "Mirror not synchronized", NULL),
                               "%s: the mirror of the data disk %s is %s: %s", name,
                               json_path_cstr(d, "name"), json_path_cstr(d, "mirror.state"),
                               json_path_cstr(d, "mirror.message"));

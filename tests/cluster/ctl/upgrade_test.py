@@ -123,7 +123,6 @@ def an_upgrade_that_has_ended_takes_a_release_and_a_window(c: Control) -> None:
     wait_status(c, "Progressing", f"opens at {time}", a="Staged")
     shown = subprocess.run([c.binary, "upgrade", "status", "--kubeconfig", c.kubeconfig()], capture_output=True, text=True)
     expect(f"Window: {opens:%a} from 22:00 to 04:00 Asia/Tokyo; opens at {time}" in shown.stdout, shown)
-    expect("has ended" in call(c, "PATCH", f"{API}/upgrades/it", {"spec": {"version": NEW}}, (422,))["message"], "no reason")
     call(c, "PATCH", f"{API}/upgrades/it", {"spec": {"window": None}})
     report(c, "a", "Confirmed")
     wait_status(c, "Succeeded", "0.2.2")

@@ -40,7 +40,7 @@ static void next_release(void)
         upgrading_create("it", slots_release(0, patch), "");
         WITHIN(STAGING_S + NODE_S, upgrading_nodes("it", "=Draining|=Rebooting|=Trial"));
         EXPECT(matches(field(IT, "metadata.finalizers"), "upgrade"));
-        EXPECT(matches(try_version(slots_release(0, 3)), "until the Upgrade has ended"));
+        EXPECT(matches(try_version(slots_release(0, 3)), "is back in service"));
         await_end("Current");
         EACH_NODE (m)
             EXPECT(equals(slots_version(m), slots_release(0, patch)));
@@ -134,10 +134,46 @@ static void window(void)
     EXPECT(equals(field(IT, "status.nextWindowTime"), ""));
 }
 
+/* The commit is reverted while a release waits for the window, and later made again. */
+static void revert_while_waiting(void)
+{
+    upgrading_begin(2);
+    const int64_t opens_s = now_s() / 60 * 60 + 240;
+    const char *spec = sim_text(ONLY_WORKERS "window: %s", upgrade_window(opens_s, 600));
+    upgrading_create("it", NEW_RELEASE, spec);
+    WITHIN(STAGING_S, waits_until(opens_s, "^node4=Staged node5=Staged$"));
+    EXPECT(try_version(OLD_RELEASE));
+    await_end("Current");
+    THROUGHOUT(opens_s - now_s() + 60,
+               upgrading_cordoned("") ?: equals(slots_version(WORKER), OLD_RELEASE));
+    EXPECT(upgrading_left_no_request());
+    EXPECT(try_version(NEW_RELEASE));
+    await_end("Current");
+    EXPECT(equals(slots_version(WORKER2), NEW_RELEASE));
+}
+
+/* It goes on with the next release from between two nodes. */
+static void next_while_paused(void)
+{
+    upgrading_begin(2);
+    upgrading_create("it", NEW_RELEASE, ONLY_WORKERS);
+    WITHIN(STAGING_S + NODE_S, upgrading_nodes("it", "^node4=(Rebooting|Trial) node5=Staged$"));
+    upgrading_change("it", "{\"paused\":true}");
+    WITHIN(NODE_S, try_version(slots_release(0, 3)));
+    EXPECT(equals(slots_version(WORKER), NEW_RELEASE));
+    upgrading_change("it", "{\"paused\":false}");
+    await_end("Current");
+    EXPECT(equals(slots_version(WORKER), slots_release(0, 3))
+               ?: equals(slots_version(WORKER2), slots_release(0, 3)));
+    EXPECT(upgrading_cordoned(""));
+}
+
 const struct scenario upgrade_from_git_scenarios[] = {
     {"upgrade/next-release", FOUR_NODES, next_release},
     {"upgrade/next-after-failure", FOUR_NODES, next_after_failure},
     {"upgrade/next-during-trial", FOUR_NODES, next_during_trial},
     {"upgrade/window", FOUR_NODES, window},
+    {"upgrade/revert-while-waiting", FOUR_NODES, revert_while_waiting},
+    {"upgrade/next-while-paused", FOUR_NODES, next_while_paused},
     {0},
 };

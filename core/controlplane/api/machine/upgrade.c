@@ -152,17 +152,15 @@ static void warn_of_running_trials(struct write *w)
 /* Why the Upgrade cannot take another release now, or NULL. */
 static const char *check_restart(struct write *w)
 {
-    const struct str phase = json_path_str(w->old, "status.phase");
     if (is_gated(w))
         return "field is immutable until all control plane nodes are confirmed on this release: "
                "delete the Upgrade and create it again";
-    if (!str_is(phase, "Succeeded") && !str_is(phase, "Failed"))
-        return "field is immutable until the Upgrade has ended: wait for that, or delete the "
-               "Upgrade and create it again";
     /* The entry is the node's maintenance lock. */
     for (const struct json *n = json_first(json_path(w->old, "status.nodes")); n; n = n->next)
         if (maintenance_entry_holds(n))
-            return arena_printf(w->a, "field is immutable until %s is back in service: wait for it",
+            return arena_printf(w->a,
+                                "field is immutable until %s is back in service: set spec.paused, "
+                                "and wait for that node",
                                 json_path_cstr(n, "name"));
     return NULL;
 }

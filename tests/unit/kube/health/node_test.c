@@ -166,6 +166,23 @@ static void an_old_kernel_of_an_appliance_is_noted(void **state)
     }
 }
 
+static void a_mirror_is_a_problem_while_it_is_degraded(void **state)
+{
+    static const char *const cases[][2] = {
+        {"Degraded", "is Degraded: why"}, {"Rebuilding", ""}, {"Synchronized", ""}};
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct health_report r;
+        health_report_init(&r, &arena, 0);
+        health_node_check(&r, node_with(HEALTHY),
+                          yaml(arena_printf(&arena,
+                                            "{dataDisks: [{name: a, phase: Ready, mirror: "
+                                            "{state: %s, message: why}}]}",
+                                            cases[i][0])));
+        expect_text(health_report_first(&r), cases[i][1]);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -174,6 +191,7 @@ int main(void)
         cmocka_unit_test(devices_are_recognized_after_a_kernel_change),
         cmocka_unit_test(an_attached_volume_may_leave),
         cmocka_unit_test(an_old_kernel_of_an_appliance_is_noted),
+        cmocka_unit_test(a_mirror_is_a_problem_while_it_is_degraded),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);
 }

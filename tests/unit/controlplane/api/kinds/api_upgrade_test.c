@@ -85,9 +85,10 @@ static void the_release_stays_until_all_nodes_are_back(void **state)
     expect(apply(f, "'version':'1.0.0'"), 201);
     for (int i = 0; i < 4; i++) {
         report(f, running[i]);
-        expect_invalid(apply(f, "'version':'1.0.1'"), "until the Upgrade has ended");
-        expect_invalid(apply(f, "'version':'1.0.0','image':'a.test/b:1'"), "spec.image");
+        expect(apply(f, i % 2 ? "'version':'1.0.0'" : "'version':'1.0.1'"), 200);
     }
+    report(f, "'phase':'Progressing','nodes':[{'name':'n','phase':'Draining'}]");
+    expect_invalid(apply(f, "'version':'1.0.0','image':'a.test/b:1'"), "spec.image");
     report(f, "'phase':'Failed','nodes':[{'name':'n','phase':'Trial'}]");
     expect_invalid(apply(f, "'version':'1.0.1'"), "until n is back in service");
     report(f, "'nodes':[{'name':'n','phase':'RolledBack'}]");
