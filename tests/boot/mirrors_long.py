@@ -23,7 +23,7 @@ MIRRORED = "storage: {data_disks: {bulk: {disk: {serial: WD-1234}, mirror: {seri
 DISK_MIB = 96
 # The halves of each have the serials NAME-1 and NAME-2.
 SOUND = ["ext4", "md", "last", "short", "both", "large"]
-UNFIT = {"typo": "selects no other disk", "small": "is too small", "mixed": "sectors of 512 bytes", "photos": 'existing disk "photos"'}
+UNFIT = {"typo": "selects no second disk", "small": "is too small", "mixed": "sectors of 512 bytes", "photos": 'existing disk "photos"'}
 MANY = {"existing_disks": {"photos": {"label": "PHOTOS"}}, "data_disks": {"clash": {"disk": {"serial": "photos-2"}}} | {
     name: {"disk": {"serial": f"{name}-1"}, "mirror": {"serial": f"{name}-2"}} for name in (*SOUND, *UNFIT, "lone", "origin")}}
 SMALL_MIB, BAD_MIB = 66, 50

@@ -86,7 +86,7 @@ static const char *describe_selection(struct arena *a, const struct json *select
 {
     return arena_printf(a, "`%s` selects %s", selector->key.p,
                         count ? "several disks. Select one by its serial"
-                              : "no other disk. Attach it, or select a new one");
+                              : "no second disk. Attach it, or correct the selector");
 }
 
 const char *mirror_find_obstacle(struct data_disk *d, const char *path)
@@ -387,9 +387,11 @@ static void ask_about_spare(struct view *v)
         what = arena_printf(v->a, "is %sthe data disk %s",
                             d->found.content == DATA_DISK_HALF ? "a half of " : "", d->found.id);
     }
+    const bool misplaced = cstr_eq(json_path_cstr(d->config, "wipe"), d->decision.wipe_code);
     refuse_spare(v, v->spare.half ? "Stale" : "Refused",
-                 arena_printf(v->a, "%s %s. To erase it and mirror to it, set mirror_wipe: %s",
-                              d->disk->path, what ? what : "", d->decision.wipe_code));
+                 arena_printf(v->a, "%s %s. To erase it and mirror to it, set mirror_wipe: %s%s",
+                              d->disk->path, what ? what : "", d->decision.wipe_code,
+                              misplaced ? ". That code has no effect in wipe" : ""));
 }
 
 /* Returns what is wrong with one of them; or NULL. */
