@@ -15,6 +15,7 @@ import access_steps
 import backup_steps
 import daily_steps
 import editor_steps
+import first_steps
 import hosts
 import model_steps
 import node_steps
@@ -34,7 +35,7 @@ def all_commands_of_the_guide_have_run(shop: Shop, _: Page) -> None:
 
 STEPS: list[Callable[[Shop, Page], None]] = [
     *access_steps.STEPS, all_commands_of_the_guide_have_run,
-    *editor_steps.STEPS, *workload_steps.STEPS, *model_steps.STEPS, *view_steps.STEPS, *daily_steps.STEPS,
+    *editor_steps.STEPS, *workload_steps.STEPS, *model_steps.STEPS, *view_steps.STEPS, *daily_steps.STEPS, *first_steps.STEPS,
     *backup_steps.QUICK_STEPS, *notifier_steps.STEPS, *(node_steps.STEPS if os.environ.get("EXHAUSTIVE") else [])]
 
 

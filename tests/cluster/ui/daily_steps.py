@@ -188,6 +188,15 @@ def a_disk_shows_what_fills_it_and_an_unused_image_is_removed(shop: Shop, page: 
     page.row("volume", "10.4 MiB", "shop/data-db-0")
     page.row("log", "shop/db-0")
     page.picture("disk")
+    # The test's file system reserves nothing, so the response is changed to say that it does.
+    page.run("""const real = fetch;
+        window.fetch = async (path, options) => {
+            if (!path.includes('/diskusage')) return real(path, options);
+            window.fetch = real;
+            return new Response((await (await real(path, options)).text()).replace(/"availableBytes":\\d+/, '"availableBytes":1073741824'));
+        }""")
+    page.click("Measure again")
+    page.shows("3 GiB of 4 GiB", at=".facts")
     page.fill("Filter contents", "demo/spare")
     page.shows("1 of", at=".total")
     page.click("Remove")
@@ -200,7 +209,7 @@ def pod_lists_have_cpu_and_memory(_: Shop, page: Page) -> None:
     retry(lambda: expect(re.search(r"node2 \d+m [\d.]+ \w*B ", row := page.row("db-0")), row))
 
 
-def a_viewer_is_refused_each_action(shop: Shop, page: Page) -> None:
+def a_viewer_is_offered_no_action(shop: Shop, page: Page) -> None:
     shop.log_in_with("reader", {"get list watch": "deployments.apps replicasets.apps cronjobs.batch pods nodes"})
     page.go("create")
     for name, action in (("tried", "Dry run"), ("refused", "Create objects")):
@@ -208,24 +217,23 @@ def a_viewer_is_refused_each_action(shop: Shop, page: Page) -> None:
         page.click(action)
         page.row(name, "Failed", "forbidden", "configmaps")
     page.go(CRON_JOB)
-    page.refused("Run now", "Run", 'cannot create resource "jobs"')
-    page.refused("Suspend", "Suspend", 'cannot patch resource "cronjobs"')
-    shop.patch("cronjob/nightly", spec={"suspend": True})
-    page.refused("Resume", "Resume", 'cannot patch resource "cronjobs"')
+    page.shows("0 0 29 2", at=".facts")
+    same(page.offers("Run now", "Suspend", "Delete"), [])
     page.go("object/apps/Deployment/shop/talk")
     page.shows("CPU and memory are not shown", "forbidden")
-    page.refused("Roll back", "Roll back", 'cannot patch resource "deployments"')
+    same(page.offers("Roll back"), [])
     for path, resource in ((WEB + "/logs", "pods/log"), ("object/-/Node/-/node2/disk", "nodemachines/diskusage"), ("backups", "backups")):
         page.go(path)
         page.shows("You do not have access", resource, at=".notice")
-    page.refused("Take a backup", "Back up", 'cannot create resource "backups"')
+    same(page.offers("Take a backup", "Restore a file", "Restore a namespace"), [])
     page.go("search")
     page.fill("Search all kinds", "checkout")
     page.shows("kinds not searched")
     same(sorted(page.texts("[data-title=Kind]")), ["Deployment", "Pod", "ReplicaSet"])
     shop.log_in_with("measurer", {"get": "nodes", "create": "nodemachines/diskusage.machine.keelson.dev"})
     page.go("object/-/Node/-/node2/disk")
-    page.refused("Remove", "Remove", "nodemachines/removeimage")
+    page.row("image")
+    same(page.offers("Remove", "Files", "Cordon", "Drain"), [])
     shop.api().delete("deployments", "talk", namespace="shop")
     shop.log_in()
 
@@ -233,4 +241,4 @@ def a_viewer_is_refused_each_action(shop: Shop, page: Page) -> None:
 STEPS = [the_editor_indents_and_highlights_and_can_be_left_by_keyboard, pasted_objects_are_created_and_only_failed_ones_are_sent_again,
          search_finds_names_and_labels_of_any_kind, an_uploaded_pod_shows_its_environment_ports_probes_and_mounts,
          the_logs_of_a_workload_are_interleaved_and_follow_a_rollback, a_cron_job_is_run_suspended_and_resumed,
-         a_disk_shows_what_fills_it_and_an_unused_image_is_removed, pod_lists_have_cpu_and_memory, a_viewer_is_refused_each_action]
+         a_disk_shows_what_fills_it_and_an_unused_image_is_removed, pod_lists_have_cpu_and_memory, a_viewer_is_offered_no_action]

@@ -95,8 +95,7 @@ def the_cluster_is_shut_down(shop: Shop, page: Page) -> None:
 def a_reboot_and_an_upgrade_show_their_progress(shop: Shop, page: Page) -> None:
     """Linux hosts do neither, so the test plays an appliance."""
     page.go("object/-/Node/-/node1")
-    page.click("Reboot")
-    page.shows("host", at="dialog [role=alert]")
+    page.shows("Linux host", at=".facts")
     boot, as_node = str(uuid.uuid4()), ("--as=system:node:edge", "--as-group=system:nodes")
     shop.create("v1", "Node", "edge", status={"nodeInfo": {"bootID": boot}, "conditions": [{"type": "Ready", "status": "True"}]})
     shop.create(MACHINE, "NodeMachine", "edge")

@@ -60,6 +60,11 @@ class Page(Browser):
             element.send_keys(Keys.ENTER)
         retry(press, errors=MOVED)
 
+    def offers(self, *texts: str) -> list[str]:
+        """Those of these links and buttons that the page has, once it knows the user's rights."""
+        self.settle()
+        return [text for text in texts if text in self.texts("main a, main button")]
+
     def field(self, label: str, tags: str = "input, textarea") -> Any:
         return self.until(f"""return [...{SCOPE}.querySelectorAll(arguments[1])].find(
             e => (e.ariaLabel ?? e.labels[0]?.firstChild.textContent) === arguments[0] && !e.readOnly)""", label, tags)
@@ -113,7 +118,7 @@ class Page(Browser):
             self.confirm("Cancel")
 
     def capture(self, path: Path) -> None:
-        for variant, width, scheme in (("phone", 390, "light"), ("dark", 1280, "dark"), ("light", 1280, "light")):
+        for variant, width, scheme in (("phone", 390, "light"), ("phone-dark", 390, "dark"), ("dark", 1280, "dark"), ("light", 1280, "light")):
             self.emulate(width, 800, scheme)
             self.settle()
             time.sleep(0.3)

@@ -76,9 +76,9 @@ def check_source(page: Page, source: str) -> None:
 
 
 def what_does_not_fit_is_refused_before_an_upload(shop: Shop, page: Page) -> None:
-    check(page, release(shop))
-    page.shows("On Linux hosts, install the new package", at="[role=alert]")
     add_appliance(shop)
+    page.go("upgrade")
+    page.shows("Current version", f"{RUNNING} on edge", at=".facts")
     cut = Path(shop.dir, "cut.tar")
     cut.write_bytes(release(shop).read_bytes()[:1 << 20])
     for file, error in ((cut, "not a complete"), (shop.shell.dir / "web.tar", "not a complete"), (Path(__file__).resolve(), "not a complete"),
@@ -89,13 +89,11 @@ def what_does_not_fit_is_refused_before_an_upload(shop: Shop, page: Page) -> Non
 
 
 def an_upgrade_and_an_upload_each_need_their_right(shop: Shop, page: Page) -> None:
-    rights = {"list": "nodes nodemachines.machine.keelson.dev upgrades.machine.keelson.dev"}
+    rights = {"list watch": "nodes nodemachines.machine.keelson.dev upgrades.machine.keelson.dev"}
     shop.log_in_with("observer", rights)
-    check(page, release(shop))
-    page.shows('cannot create resource "upgrades"', at="[role=alert]")
-    for source in SOURCES:
-        check_source(page, source)
-        page.shows('cannot create resource "upgrades"', at="[role=alert]")
+    page.go("upgrade")
+    page.shows("You may not start an upgrade")
+    same(page.offers("Check"), [])
     shop.log_in_with("planner", {**rights, "create": "upgrades.machine.keelson.dev"})
     check(page, release(shop))
     page.click("Start the upgrade")

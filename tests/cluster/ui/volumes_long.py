@@ -293,7 +293,16 @@ def log_in_as_reader(h: hosts.Hosts, page: Page) -> None:
 def who_may_not_list_points_chooses_a_time(h: hosts.Hosts, shop: Shop, page: Page) -> None:
     log_in_as_reader(h, page)
     page.go(CLAIM + "data")
+    page.shows("data", at="h1")
+    page.shows(at=".tabs")
+    same(page.offers("Restore"), [])
+    grant = thing("ClusterRoleBinding", "restorer", RBAC, roleRef={"kind": "ClusterRole", "name": "restorer"},
+                  subjects=[{"kind": "ServiceAccount", "name": "reader", "namespace": "default"}])
+    h.api().apply(thing("ClusterRole", "restorer", RBAC, rules=[{"apiGroups": ["machine.keelson.dev"], "resources": ["volumerestores"], "verbs": ["create"]}]),
+                  grant)
+    page.driver.refresh()
     page.click("Restore")
+    h.api().delete("clusterrolebindings", "restorer")
     page.shows("The points cannot be listed", "forbidden", at="dialog .notice")
     page.choose("As of", world["times"][0].replace("T", " ").replace("Z", " UTC"))
     page.fill("Type the claim's name to confirm", "data")

@@ -1,4 +1,5 @@
 // The volume settings of a Backup: its spec.volumes, and which claims are copied live.
+
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { request, requestJson } from "../api/client";
@@ -7,6 +8,7 @@ import { useWatch } from "../api/hooks";
 import { keyOf } from "../api/informer";
 import type { Backup } from "../api/machine-types";
 import { backups, claims, pathOf } from "../api/resources";
+import { right } from "../api/rights";
 import type { Claim, Labels } from "../api/types";
 import { LoadErrors, Notice, Select } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
@@ -172,7 +174,11 @@ function VolumesForm({ backup }: { backup: Backup }): VNode {
 
 export function VolumeSettings({ object }: { object: Backup }): VNode {
   return (
-    <Action label="Volume settings" title={`Volumes of ${object.metadata.name}`}>
+    <Action
+      label="Volume settings"
+      needs={[right("patch", backups, object.metadata)]}
+      title={`Volumes of ${object.metadata.name}`}
+    >
       <VolumesForm backup={object} />
     </Action>
   );

@@ -1,10 +1,12 @@
 // The S3 settings of a Backup.
+
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { request, warningsOf } from "../api/client";
 import { deleteOwnedSecret, saveWithSecret } from "../api/credentials";
 import type { Backup, Bucket } from "../api/machine-types";
 import { backups, pathOf } from "../api/resources";
+import { right } from "../api/rights";
 import { Notice, Warnings } from "../components/basics";
 import { CaField } from "../components/ca-field";
 import { Action, Confirm } from "../components/dialog";
@@ -95,7 +97,11 @@ function BucketForm({ backup }: { backup: Backup }): VNode {
 
 export function BucketSettings({ object: backup }: { object: Backup }): VNode {
   return (
-    <Action label="S3 settings" title={`Upload ${backup.metadata.name} to S3`}>
+    <Action
+      label="S3 settings"
+      needs={[right("patch", backups, backup.metadata)]}
+      title={`Upload ${backup.metadata.name} to S3`}
+    >
       <BucketForm backup={backup} />
     </Action>
   );

@@ -1,6 +1,7 @@
 import type { VNode } from "preact";
 import { request } from "../api/client";
 import { jobs, pathOf, type Subject } from "../api/resources";
+import { right } from "../api/rights";
 import type { Workload } from "../api/types";
 import { Action, Confirm } from "../components/dialog";
 
@@ -18,7 +19,7 @@ export function RunNow({ object: { apiVersion, kind, metadata, spec } }: Subject
     spec: template?.spec,
   };
   return (
-    <Action label="Run now" title={`Run ${name} now?`}>
+    <Action label="Run now" needs={[right("create", jobs, { namespace })]} title={`Run ${name} now?`}>
       <Confirm verb="Run" run={() => request(pathOf(jobs, { namespace }), { method: "POST", body })}>
         <p>A Job starts at once, even if another one is running. The schedule stays as it is.</p>
       </Confirm>
@@ -30,7 +31,7 @@ export function Suspend({ resource, object: { metadata, spec } }: Subject<Worklo
   const suspend = !spec.suspend;
   const verb = suspend ? "Suspend" : "Resume";
   return (
-    <Action label={verb} title={`${verb} ${metadata.name}?`}>
+    <Action label={verb} needs={[right("patch", resource, metadata)]} title={`${verb} ${metadata.name}?`}>
       <Confirm
         verb={verb}
         run={() => request(pathOf(resource, metadata), { method: "PATCH", body: { spec: { suspend } } })}

@@ -3,6 +3,7 @@ import { useState } from "preact/hooks";
 import { request, warningsOf } from "../api/client";
 import { useLoad } from "../api/hooks";
 import { pathOf, type Subject } from "../api/resources";
+import { right } from "../api/rights";
 import { Warnings } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
 
@@ -56,7 +57,11 @@ export function Delete(subject: Subject): VNode | null {
   const { resource, object } = subject;
   if (!resource.verbs?.includes("delete")) return null;
   return (
-    <Action label="Delete" title={`Delete ${resource.kind} ${object.metadata.name}?`}>
+    <Action
+      label="Delete"
+      needs={[right("delete", resource, object.metadata)]}
+      title={`Delete ${resource.kind} ${object.metadata.name}?`}
+    >
       <DeleteForm {...subject} />
     </Action>
   );

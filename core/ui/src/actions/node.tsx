@@ -1,11 +1,13 @@
 // Cordon, drain, reboot and shut down.
+
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { request, warningsOf } from "../api/client";
 import { drain, podsToEvict, setCordoned } from "../api/drain";
 import { useLoad, useWatch } from "../api/hooks";
 import { keyOf } from "../api/informer";
-import { machines, nodes, pathOf } from "../api/resources";
+import { machines, nodes, pathOf, pods as podResource } from "../api/resources";
+import { right } from "../api/rights";
 import type { KubeNode, Pod } from "../api/types";
 import { Failure, Notice, Warnings } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
@@ -16,7 +18,7 @@ export function Cordon({ object: { metadata, spec } }: { object: KubeNode }): VN
   const cordon = !spec?.unschedulable;
   const verb = cordon ? "Cordon" : "Uncordon";
   return (
-    <Action label={verb} title={`${verb} ${metadata.name}?`}>
+    <Action label={verb} needs={[right("patch", nodes, metadata)]} title={`${verb} ${metadata.name}?`}>
       <Confirm verb={verb} run={() => setCordoned(metadata.name, cordon)}>
         <p>
           {cordon
@@ -77,7 +79,11 @@ function DrainForm({ name }: { name: string }): VNode {
 
 export function Drain({ object: { metadata } }: { object: KubeNode }): VNode {
   return (
-    <Action label="Drain" title={`Drain ${metadata.name}?`}>
+    <Action
+      label="Drain"
+      needs={[right("patch", nodes, metadata), right("create", podResource, {}, "eviction")]}
+      title={`Drain ${metadata.name}?`}
+    >
       <DrainForm name={metadata.name} />
     </Action>
   );
@@ -102,11 +108,19 @@ function PowerForm({ name, action }: { name: string; action: keyof typeof POWER 
   );
 }
 
-export function Power({ object: { metadata } }: { object: KubeNode }): VNode {
+/** Only an appliance obeys. Whoever may not read the NodeMachine is left to the API's check. */
+export function Power({ object: { metadata } }: { object: KubeNode }): VNode | null {
+  const machine = useWatch(machines, { name: metadata.name });
+  if (!machine.items[0]?.status?.appliance && machine.error?.code !== 403) return null;
   return (
     <>
       {(["reboot", "shutdown"] as const).map((action) => (
-        <Action key={action} label={POWER[action].verb} title={`${POWER[action].verb} ${metadata.name}?`}>
+        <Action
+          key={action}
+          label={POWER[action].verb}
+          needs={[right("create", machines, metadata, action)]}
+          title={`${POWER[action].verb} ${metadata.name}?`}
+        >
           <PowerForm name={metadata.name} action={action} />
         </Action>
       ))}

@@ -1,7 +1,15 @@
 // Continues a waiting replicated volume from a copy that may be outdated.
+
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type CopyStatus, copiesOf, promote, type ReplicatedVolume } from "../api/replicated-volumes";
+import {
+  type CopyStatus,
+  copiesOf,
+  promote,
+  type ReplicatedVolume,
+  replicatedVolumes,
+} from "../api/replicated-volumes";
+import { right } from "../api/rights";
 import { Notice, Select } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
 import { TextField } from "../components/fields";
@@ -39,7 +47,11 @@ function PromoteForm({ volume }: { volume: ReplicatedVolume }): VNode {
 
 export function Promote({ object }: { object: ReplicatedVolume }): VNode | null {
   return object.status?.phase === "Waiting" ? (
-    <Action label="Promote" title={`Promote a copy of ${object.spec.claim?.name ?? object.metadata.name}?`}>
+    <Action
+      label="Promote"
+      needs={[right("patch", replicatedVolumes, object.metadata)]}
+      title={`Promote a copy of ${object.spec.claim?.name ?? object.metadata.name}?`}
+    >
       <PromoteForm volume={object} />
     </Action>
   ) : null;

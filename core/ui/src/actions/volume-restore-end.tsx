@@ -1,10 +1,12 @@
 // Cancels, acknowledges or undoes the restore of a volume.
+
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { useLoad, useWatch } from "../api/hooks";
 import { keyOf } from "../api/informer";
 import type { VolumeRestore } from "../api/machine-types";
 import { backups, volumeRestores } from "../api/resources";
+import { right } from "../api/rights";
 import type { Claim } from "../api/types";
 import { type ClaimName, deleteRestore, listPoints, startRestore } from "../api/volume-restore";
 import { Notice, Placeholder } from "../components/basics";
@@ -17,14 +19,24 @@ import { formatTime } from "../model/format";
 export function DismissRestore({ object: { metadata, status } }: { object: VolumeRestore }): VNode | null {
   if (status?.phase !== "Succeeded")
     return (
-      <Action key="cancel" label="Cancel the restore" title={`Cancel the restore of ${metadata.name}?`}>
+      <Action
+        key="cancel"
+        label="Cancel the restore"
+        needs={[right("delete", volumeRestores, metadata)]}
+        title={`Cancel the restore of ${metadata.name}?`}
+      >
         <Confirm verb="Cancel the restore" destructive run={() => deleteRestore(metadata)}>
           <p>Pods get the volume as it is, even if it is empty.</p>
         </Confirm>
       </Action>
     );
   return status.reason ? (
-    <Action key="acknowledge" label="Acknowledge" title={`Acknowledge the restore of ${metadata.name}?`}>
+    <Action
+      key="acknowledge"
+      label="Acknowledge"
+      needs={[right("delete", volumeRestores, metadata)]}
+      title={`Acknowledge the restore of ${metadata.name}?`}
+    >
       <Confirm verb="Acknowledge" run={() => deleteRestore(metadata)}>
         <p>
           The volume keeps this data, although it is not from the backup that was asked for. The VolumeRestore
@@ -75,7 +87,11 @@ export function UndoRestore({ object }: { object: Claim }): VNode | null {
     ({ metadata }) => metadata.name === name,
   );
   return object.spec.volumeName && (restored || entries.length) ? (
-    <Action label="Undo a restore" title={`Undo the last restore of ${keyOf(object)}`}>
+    <Action
+      label="Undo a restore"
+      needs={[right("create", volumeRestores, { namespace })]}
+      title={`Undo the last restore of ${keyOf(object)}`}
+    >
       <UndoForm claim={{ namespace, name }} />
     </Action>
   ) : null;

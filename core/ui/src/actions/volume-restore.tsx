@@ -1,11 +1,13 @@
 // Restores a claim's volume, or a folder of it, with a VolumeRestore.
+
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { request, toApiError } from "../api/client";
 import { useLoad, useWatch } from "../api/hooks";
 import type { Backup, RestorePoint, RestoreSpec, VolumeJob } from "../api/machine-types";
 import { SELECTED_NODE } from "../api/repair";
-import { backups, claims, nodes, pathOf } from "../api/resources";
+import { backups, claims, nodes, pathOf, volumeRestores } from "../api/resources";
+import { right } from "../api/rights";
 import type { Claim } from "../api/types";
 import { type ClaimName, deleteRestore, listPoints, startRestore } from "../api/volume-restore";
 import { Facts, LoadErrors, Notice, Select } from "../components/basics";
@@ -302,7 +304,11 @@ function RestoreForm({ entries, first }: { entries: Entry[]; first: Entry }): VN
 export function RestoreAction({ entries }: { entries: Entry[] }): VNode | null {
   const [first] = entries;
   return first ? (
-    <Action label="Restore" title={`Restore ${first.namespace}/${first.name}`}>
+    <Action
+      label="Restore"
+      needs={[right("create", volumeRestores, { namespace: first.namespace })]}
+      title={`Restore ${first.namespace}/${first.name}`}
+    >
       <RestoreForm entries={entries} first={first} />
     </Action>
   ) : null;

@@ -3,7 +3,7 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { warningsOf } from "../api/client";
 import { useWatch } from "../api/hooks";
-import { findVolume, provision, readTrailer, repair } from "../api/repair";
+import { findVolume, provision, readTrailer, repair, repairRight, SELECTED_NODE } from "../api/repair";
 import { nodes } from "../api/resources";
 import type { Claim } from "../api/types";
 import { Notice, Select, Warnings } from "../components/basics";
@@ -109,7 +109,11 @@ function ImportForm({ claim }: { claim: Claim }): VNode {
 
 export function Export({ object }: { object: Claim }): VNode | null {
   return object.spec.volumeName ? (
-    <Action label="Export" title={`Export ${object.metadata.name}`}>
+    <Action
+      label="Export"
+      needs={[repairRight("readfiles", object.metadata.annotations?.[SELECTED_NODE])]}
+      title={`Export ${object.metadata.name}`}
+    >
       <ExportForm claim={object} />
     </Action>
   ) : null;
@@ -117,7 +121,11 @@ export function Export({ object }: { object: Claim }): VNode | null {
 
 export function Import({ object }: { object: Claim }): VNode {
   return (
-    <Action label="Import" title={`Import into ${object.metadata.name}`}>
+    <Action
+      label="Import"
+      needs={[repairRight("importvolume", object.metadata.annotations?.[SELECTED_NODE])]}
+      title={`Import into ${object.metadata.name}`}
+    >
       <ImportForm claim={object} />
     </Action>
   );

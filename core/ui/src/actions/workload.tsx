@@ -1,8 +1,10 @@
 // The counterparts of `kubectl scale` and `kubectl rollout`.
+
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { now, request } from "../api/client";
 import { pathOf, type Subject } from "../api/resources";
+import { right } from "../api/rights";
 import type { Workload } from "../api/types";
 import { Action, Confirm } from "../components/dialog";
 import { lazy } from "../components/lazy";
@@ -35,7 +37,11 @@ function ScaleForm({ resource, object: { metadata, spec } }: Subject<Workload>):
 
 export function Scale(subject: Subject<Workload>): VNode {
   return (
-    <Action label="Scale" title={`Scale ${subject.object.metadata.name}`}>
+    <Action
+      label="Scale"
+      needs={[right("patch", subject.resource, subject.object.metadata, "scale")]}
+      title={`Scale ${subject.object.metadata.name}`}
+    >
       <ScaleForm {...subject} />
     </Action>
   );
@@ -45,7 +51,11 @@ export function Pause({ resource, object: { metadata, spec } }: Subject<Workload
   const paused = !spec.paused;
   const verb = paused ? "Pause" : "Resume";
   return (
-    <Action label={verb} title={`${verb} the rollout of ${metadata.name}?`}>
+    <Action
+      label={verb}
+      needs={[right("patch", resource, metadata)]}
+      title={`${verb} the rollout of ${metadata.name}?`}
+    >
       <Confirm
         verb={verb}
         run={() => request(pathOf(resource, metadata), { method: "PATCH", body: { spec: { paused } } })}
@@ -72,7 +82,7 @@ export function Restart({ resource, object: { metadata, spec } }: Subject<Worklo
     ? "Its rollout is paused. Resume it first."
     : spec.updateStrategy?.type === "OnDelete" && "Its update strategy is OnDelete. Delete its pods instead.";
   return (
-    <Action label="Restart" title={`Restart ${metadata.name}?`}>
+    <Action label="Restart" needs={[right("patch", resource, metadata)]} title={`Restart ${metadata.name}?`}>
       <Confirm verb="Restart" destructive disabled={Boolean(obstacle)} run={restart}>
         <p>{obstacle || "Its pods are replaced, as in a rollout."}</p>
       </Confirm>
@@ -82,7 +92,11 @@ export function Restart({ resource, object: { metadata, spec } }: Subject<Worklo
 
 export function RollBack(subject: Subject<Workload>): VNode {
   return (
-    <Action label="Roll back" title={`Roll back ${subject.object.metadata.name}`}>
+    <Action
+      label="Roll back"
+      needs={[right("patch", subject.resource, subject.object.metadata)]}
+      title={`Roll back ${subject.object.metadata.name}`}
+    >
       <RollBackForm {...subject} />
     </Action>
   );

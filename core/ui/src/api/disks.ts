@@ -1,12 +1,16 @@
 // A machine's disks, and changes of their configuration.
+
 import { formatBytes, join } from "../model/format";
 import { request, requestJson, toApiError } from "./client";
 import type { MachineStatus } from "./machine-types";
-import { claims, MACHINE, pathOf, volumes } from "./resources";
+import { claims, configurations, MACHINE, pathOf, volumes } from "./resources";
+import { right } from "./rights";
 import type { KubeObject } from "./types";
 
 const CLASSES = "/apis/storage.k8s.io/v1/storageclasses";
-const CONFIGURATIONS = `/apis/${MACHINE}/nodeconfigurations`;
+const CONFIGURATIONS = pathOf(configurations);
+/** For each change of a disk. */
+export const CONFIGURE = [right("list", configurations), right("patch", configurations)];
 
 export type Disk = MachineStatus["disks"][number] & { system?: boolean };
 

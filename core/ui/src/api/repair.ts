@@ -1,7 +1,9 @@
 // The subresources of a NodeMachine that reach its files.
+
 import { HOUR_MS } from "../model/format";
 import { ApiError, type RequestOptions, request, requestJson, sleep } from "./client";
 import { claims, machines, pathOf, volumes } from "./resources";
+import { type Right, right } from "./rights";
 import type { Claim, Volume } from "./types";
 
 export const NODE_LABEL = "machine.keelson.dev/node";
@@ -13,6 +15,11 @@ const TRAILER_BYTES = 512;
 export interface Place {
   node: string;
   path: string;
+}
+
+/** Without a node, on all of them. */
+export function repairRight(action: string, name?: string): Right {
+  return right("create", machines, { name }, action);
 }
 
 export function repair(node: string, action: string, options: RequestOptions): Promise<Response> {

@@ -34,6 +34,7 @@ function clusterScoped<T>(apiVersion: string, kind: string): Resource<T> {
 export const pods = namespaced<k8s.Pod>("v1", "Pod");
 export const podMetrics = namespaced<k8s.KubeObject>("metrics.k8s.io/v1beta1", "PodMetrics", "pods");
 export const events = namespaced<k8s.KubeEvent>("v1", "Event");
+export const configMaps = namespaced<k8s.KubeObject>("v1", "ConfigMap");
 export const secrets = namespaced<k8s.KubeObject>("v1", "Secret");
 export const services = namespaced<k8s.Service>("v1", "Service");
 export const claims = namespaced<k8s.Claim>("v1", "PersistentVolumeClaim");
@@ -54,6 +55,7 @@ export const backups = clusterScoped<machine.Backup>(MACHINE, "Backup");
 export const volumeJobs = clusterScoped<machine.VolumeJob>(MACHINE, "VolumeJob");
 export const machines = clusterScoped<machine.NodeMachine>(MACHINE, "NodeMachine");
 export const clusterShutdowns = clusterScoped<k8s.KubeObject>(MACHINE, "ClusterShutdown");
+export const configurations = clusterScoped<k8s.KubeObject>(MACHINE, "NodeConfiguration");
 export const members = clusterScoped<machine.Member>(MACHINE, "Member");
 export const notifiers = clusterScoped<machine.Notifier>(MACHINE, "Notifier");
 export const upgrades = clusterScoped<machine.Upgrade>(MACHINE, "Upgrade");

@@ -1,9 +1,11 @@
 // Small parts of every page.
+
 import type { ComponentChildren, VNode } from "preact";
 import { useLayoutEffect } from "preact/hooks";
 import type { ApiError } from "../api/client";
 import { outage } from "../api/health";
 import { useNow } from "../api/hooks";
+import { type Right, useRights } from "../api/rights";
 import type { Reference } from "../api/types";
 import { formatBytes, formatDuration } from "../model/format";
 import { fillSeverity, type Severity, type State } from "../model/state";
@@ -70,6 +72,22 @@ export function Notice({
       {children}
     </div>
   );
+}
+
+/** Its children, if the user has all these rights. */
+export function Allowed({
+  needs,
+  otherwise,
+  children,
+}: {
+  needs: Right[];
+  otherwise?: string;
+  children: ComponentChildren;
+}): VNode | null {
+  const allowed = useRights()(needs);
+  if (allowed === undefined) return <span hidden aria-busy="true" />;
+  if (allowed) return <>{children}</>;
+  return otherwise ? <Notice>{otherwise}</Notice> : null;
 }
 
 export function Warnings({ texts = [] }: { texts?: string[] }): VNode {

@@ -1,8 +1,10 @@
 // Actions that ask first.
+
 import { type ComponentChildren, createContext, type VNode } from "preact";
 import { useContext, useId, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { useTask } from "../api/hooks";
-import { Failure } from "./basics";
+import type { Right } from "../api/rights";
+import { Allowed, Failure } from "./basics";
 
 const CloseDialog = createContext(() => {});
 
@@ -10,10 +12,13 @@ const CloseDialog = createContext(() => {});
 export function Action({
   label,
   title,
+  needs,
   children,
 }: {
   label: string;
   title: string;
+  /** It is offered only to those who have these. */
+  needs: Right[];
   children: ComponentChildren;
 }): VNode {
   const [open, setOpen] = useState(false);
@@ -24,9 +29,11 @@ export function Action({
   }, [open]);
   return (
     <>
-      <button type="button" aria-haspopup="dialog" onClick={() => setOpen(true)}>
-        {label}
-      </button>
+      <Allowed needs={needs}>
+        <button type="button" aria-haspopup="dialog" onClick={() => setOpen(true)}>
+          {label}
+        </button>
+      </Allowed>
       {open && (
         <dialog ref={dialog} aria-labelledby={id} onClose={() => setOpen(false)}>
           <h2 id={id}>{title}</h2>

@@ -27,6 +27,8 @@ interface TableProps<T> {
   /** Keeps the focus on a row that moves. */
   rowKey?(row: T): string;
   sources?: Source[];
+  /** What to do while there are no rows. */
+  firstStep?: ComponentChildren;
 }
 
 function sorted<T>(rows: T[], column: Column<T>, direction: number): T[] {
@@ -54,7 +56,14 @@ function filtered<T>(rows: T[], columns: Column<T>[], filter: string): T[] {
   });
 }
 
-export function Table<T>({ noun, rows, columns: optional, rowKey, sources = [] }: TableProps<T>): VNode {
+export function Table<T>({
+  noun,
+  rows,
+  columns: optional,
+  rowKey,
+  sources = [],
+  firstStep,
+}: TableProps<T>): VNode {
   const [filter, setFilter] = usePageState(`${noun} filter`, "");
   const [order, setOrder] = usePageState(`${noun} order`, { title: "", direction: 1 });
   const [wantedPage, setPage] = usePageState(`${noun} page`, 0);
@@ -148,7 +157,10 @@ export function Table<T>({ noun, rows, columns: optional, rowKey, sources = [] }
             </table>
           </div>
         ) : (
-          <p class="empty">{loading ? "Loading…" : `No ${filter && "matching "}${noun}.`}</p>
+          <div class="empty controls">
+            <p>{loading ? "Loading…" : `No ${filter && "matching "}${noun}.`}</p>
+            {!loading && !rows.length && firstStep}
+          </div>
         )}
       </div>
     </>

@@ -6,6 +6,8 @@ import { join, labelPairs } from "./format";
 
 export interface Hop {
   title: string;
+  /** Where a browser reaches it. */
+  url?: string;
   object?: Reference;
   detail?: string;
   /** Why traffic stops here. */
@@ -130,28 +132,35 @@ export class RouteTracer {
     const { name, namespace = "" } = ingress.metadata;
     const { rules = [], tls = [], defaultBackend, ingressClassName } = ingress.spec;
     const paths = rules.flatMap(({ host = "*", http }) =>
-      (http?.paths ?? []).map(({ path = "/", backend }) => ({ host, title: host + path, backend })),
+      (http?.paths ?? []).map(({ path = "/", backend }) => ({ host, path, title: host + path, backend })),
     );
-    if (defaultBackend) paths.push({ host: "*", title: "Default backend", backend: defaultBackend });
+    if (defaultBackend)
+      paths.push({ host: "*", path: "/", title: "Default backend", backend: defaultBackend });
     const address = addressesOf(ingress);
     const broken = address
       ? undefined
       : `No controller has given it an address. Check its class (${ingressClassName ?? "none"}).`;
+    const tlsOf = (host: string): (typeof tls)[number] | undefined =>
+      tls.find(({ hosts = [host] }) => hosts.includes(host) || hosts.includes(host.replace(/^[^.]+/, "*")));
+    // A path may be a regular expression. The link has only its plain beginning.
+    const urlOf = (host: string, path: string): string | undefined =>
+      host.includes("*")
+        ? undefined
+        : `http${tlsOf(host) ? "s" : ""}://${host}${/^\/[\w/.~%-]*?(?=\.?[^\w/.~%-]|$)/.exec(path)?.[0] ?? "/"}`;
     const tlsFault = (host: string): string | undefined => {
-      const entry = tls.find(
-        ({ hosts = [host] }) => hosts.includes(host) || hosts.includes(host.replace(/^[^.]+/, "*")),
-      );
+      const entry = tlsOf(host);
       return missingSecrets.includes(`${namespace}/${entry?.secretName}`)
         ? `The TLS Secret ${entry?.secretName} does not exist.`
         : undefined;
     };
-    return paths.map(({ host, title, backend }, index) => ({
+    return paths.map(({ host, path, title, backend }, index) => ({
       key: `${keyOf(ingress)}/${index}`,
       namespace,
       ingress: {
         title,
+        url: urlOf(host, path),
         object: referenceTo(ingress),
-        detail: join(" · ", name, address),
+        detail: join(" · ", !urlOf(host, path) && name, address),
         broken: broken ?? tlsFault(host),
       },
       ...this.fromBackend(namespace, backend),

@@ -80,7 +80,7 @@ export function Backups({ status }: { status: Status }): VNode {
                 <div class="controls end">
                   {status.mayReadSecrets && <DownloadButton name={b.file} source={{ from: b.file }} />}
                   {canRestore && (
-                    <Action label="Restore" title={`Restore ${b.file}`}>
+                    <Action needs={[]} label="Restore" title={`Restore ${b.file}`}>
                       <Restore backup={b} onIso={onIso} />
                     </Action>
                   )}

@@ -1,4 +1,5 @@
 // The summaries of a Backup and of a claim, each with its volume backups.
+
 import type { VNode } from "preact";
 import { RestoreAction } from "../actions/volume-restore";
 import { requestJson } from "../api/client";
@@ -6,6 +7,7 @@ import { useLoad, useWatch } from "../api/hooks";
 import { keyOf } from "../api/informer";
 import type { Backup, Repository } from "../api/machine-types";
 import { backups, claims, pathOf, secrets, volumeJobs } from "../api/resources";
+import { right } from "../api/rights";
 import type { Claim } from "../api/types";
 import { Badge, Facts, Notice, ObjectLink, Placeholder, Section } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
@@ -83,7 +85,11 @@ function Repositories({ backup }: { backup: Backup }): VNode {
             style: "number",
             value: () => undefined,
             render: ({ node }) => (
-              <Action label="Download password" title={`The repository of ${node}`}>
+              <Action
+                label="Download password"
+                needs={[right("get", secrets, { namespace: "kube-system" })]}
+                title={`The repository of ${node}`}
+              >
                 <PasswordForm backup={backup} node={node} />
               </Action>
             ),

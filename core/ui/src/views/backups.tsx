@@ -8,7 +8,8 @@ import { now, request, toApiError } from "../api/client";
 import { useWatch } from "../api/hooks";
 import type { Backup } from "../api/machine-types";
 import { backups, pathOf } from "../api/resources";
-import { Page, Section, Select } from "../components/basics";
+import { right } from "../api/rights";
+import { Allowed, Page, Section, Select } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
 import { download } from "../components/download";
 import { Checkbox, TextField } from "../components/fields";
@@ -20,6 +21,7 @@ import { href, route } from "../router";
 
 const RestorePage = lazy<object>(() => import("./restore"));
 const NamespacePage = lazy<object>(() => import("./restore-namespace"));
+const RESTORE = [right("create", backups, {}, "restore")];
 const SCHEDULES: [string, string][] = [
   ["", "Once, now"],
   ["0 * * * *", "Every hour"],
@@ -79,13 +81,17 @@ function BackupList(): VNode {
       title="Backups"
       actions={
         <>
-          <a class="action" href="#/backups/namespace">
-            Restore a namespace
-          </a>
-          <a class="action" href="#/backups/restore">
-            Restore a file
-          </a>
-          <Action label="Take a backup" title="Take a backup">
+          <Allowed needs={[right("get", backups, {}, "content")]}>
+            <a class="action" href="#/backups/namespace">
+              Restore a namespace
+            </a>
+          </Allowed>
+          <Allowed needs={RESTORE}>
+            <a class="action" href="#/backups/restore">
+              Restore a file
+            </a>
+          </Allowed>
+          <Action label="Take a backup" needs={[right("create", backups)]} title="Take a backup">
             <TakeForm />
           </Action>
         </>
@@ -157,12 +163,18 @@ function BackupList(): VNode {
                 value: () => undefined,
                 render: ({ backup, name, time }) => (
                   <>
-                    <Action label="Download" title={`Download ${backup.metadata.name}`}>
+                    <Action
+                      label="Download"
+                      needs={[right("get", backups, backup.metadata, "content")]}
+                      title={`Download ${backup.metadata.name}`}
+                    >
                       <DownloadForm backup={backup} file={name} time={time} />
                     </Action>{" "}
-                    <a class="action" href={href("backups", "restore", backup.metadata.name, name)}>
-                      Restore
-                    </a>
+                    <Allowed needs={RESTORE}>
+                      <a class="action" href={href("backups", "restore", backup.metadata.name, name)}>
+                        Restore
+                      </a>
+                    </Allowed>
                   </>
                 ),
               },

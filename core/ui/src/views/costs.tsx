@@ -1,3 +1,4 @@
+import "./shell"; // see components/lazy.tsx
 import type { ComponentChildren, VNode } from "preact";
 import { useState } from "preact/hooks";
 import { withQuery } from "../api/client";
@@ -22,7 +23,7 @@ function amount({ accumulated, hourly }: Cost, part: string): number {
   return accumulated ? Number(accumulated[key] ?? 0) : HOURS_PER_MONTH * Number(hourly?.[key] ?? 0);
 }
 
-export function Costs(): VNode {
+export default function Costs(): VNode {
   const [kind, setKind] = useState("Namespace");
   const [period, setPeriod] = useState("");
   const fieldSelector = join(",", `by=${kind.toLowerCase()}`, period && `window=${period}`);

@@ -1,10 +1,12 @@
 // The deleted volumes that nodes still keep: undelete and purge.
+
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { DELETED_SUFFIX, type DeletedVolume, deletedVolumesOf, undelete } from "../api/deleted-volumes";
 import { useWatch } from "../api/hooks";
-import { repair } from "../api/repair";
-import { nodes } from "../api/resources";
+import { repair, repairRight } from "../api/repair";
+import { nodes, volumes } from "../api/resources";
+import { right } from "../api/rights";
 import { Section } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
 import { TextField } from "../components/fields";
@@ -61,10 +63,18 @@ export function DeletedVolumes({ namespace }: { namespace: string }): VNode | nu
             value: () => undefined,
             render: (volume) => (
               <>
-                <Action label="Undelete" title={`Undelete ${labelOf(volume)}`}>
+                <Action
+                  label="Undelete"
+                  needs={[right("create", volumes)]}
+                  title={`Undelete ${labelOf(volume)}`}
+                >
                   <UndeleteForm volume={volume} />
                 </Action>{" "}
-                <Action label="Purge" title={`Purge ${labelOf(volume)}?`}>
+                <Action
+                  label="Purge"
+                  needs={[repairRight("removefiles", volume.node.metadata.name)]}
+                  title={`Purge ${labelOf(volume)}?`}
+                >
                   <Confirm verb="Purge" destructive run={(signal) => purge(volume, signal)}>
                     <p>Its files are removed for good.</p>
                   </Confirm>

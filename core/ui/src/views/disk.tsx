@@ -3,11 +3,11 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { DELETED_SUFFIX, deletedVolumesOf } from "../api/deleted-volumes";
 import { useLoad, useWatch } from "../api/hooks";
-import { readRows, repair } from "../api/repair";
+import { readRows, repair, repairRight } from "../api/repair";
 import { copiesOf, replicatedVolumes } from "../api/replicated-volumes";
 import * as api from "../api/resources";
 import type { KubeNode, Pod, Reference, Volume } from "../api/types";
-import { Facts, Meter, ObjectLink, Placeholder, Section } from "../components/basics";
+import { Allowed, Facts, Meter, ObjectLink, Placeholder, Section } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
 import { Table } from "../components/table";
 import { formatBytes, formatDuration, join } from "../model/format";
@@ -18,6 +18,7 @@ interface Row {
   kind: string;
   usedBytes: number;
   capacityBytes?: number;
+  availableBytes?: number;
   inodes?: number;
   path?: string;
   /** Of an image. */
@@ -87,9 +88,10 @@ export function NodeDisk({ object }: { object: KubeNode }): VNode {
     <>
       <Facts
         facts={Object.fromEntries(
-          disks.map((disk) => [
-            disk.path,
-            <Meter key={disk.path} used={disk.usedBytes} capacity={disk.capacityBytes} />,
+          // What is reserved counts as used, as in NodeUsage and for evictions.
+          disks.map(({ path, capacityBytes = 0, availableBytes = 0 }) => [
+            path,
+            <Meter key={path} used={capacityBytes - availableBytes} capacity={capacityBytes} />,
           ]),
         )}
       />
@@ -128,12 +130,18 @@ export function NodeDisk({ object }: { object: KubeNode }): VNode {
               value: () => undefined,
               render: ({ id, name, loaded, kind, path }) =>
                 path && (kind === "volume" || kind === "hostPath") ? (
-                  <button type="button" onClick={() => setBrowsed(path)}>
-                    Files
-                  </button>
+                  <Allowed needs={[repairRight("listfiles", metadata.name)]}>
+                    <button type="button" onClick={() => setBrowsed(path)}>
+                      Files
+                    </button>
+                  </Allowed>
                 ) : (
                   id && (
-                    <Action label="Remove" title={`Remove the image ${name || id}?`}>
+                    <Action
+                      label="Remove"
+                      needs={[repairRight("removeimage", metadata.name)]}
+                      title={`Remove the image ${name || id}?`}
+                    >
                       <Confirm verb="Remove" destructive run={() => removeImage(id)}>
                         <p>
                           {loaded

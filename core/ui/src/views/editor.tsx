@@ -5,7 +5,8 @@ import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { type Review, readObject, submit } from "../api/edit";
 import { useLoad, useTask } from "../api/hooks";
 import { pathOf, type Subject } from "../api/resources";
-import { Failure, LoadErrors, Notice, Placeholder, Warnings } from "../components/basics";
+import { right } from "../api/rights";
+import { Allowed, Failure, LoadErrors, Notice, Placeholder, Warnings } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
 import { Diff } from "../components/diff";
 import { YamlEditor } from "../components/yaml-editor";
@@ -84,7 +85,7 @@ function DraftEditor({
           <button type="button" class="primary" aria-disabled={task.busy} onClick={() => task.run(check)}>
             Review changes
           </button>
-          <Action label="Discard" title="Discard your changes?">
+          <Action label="Discard" needs={[]} title="Discard your changes?">
             <Confirm verb="Discard" destructive run={async () => finish(false)} />
           </Action>
         </div>
@@ -108,15 +109,17 @@ function Viewer({ resource, object, edit }: Subject & { edit(draft: Draft): void
       <LoadErrors sources={[loaded]} />
       <YamlEditor text={text} readOnly />
       {resource.verbs?.includes("update") && (
-        <div class="controls">
-          <button
-            type="button"
-            class="primary"
-            onClick={() => edit({ object: referenceTo(object), base, text })}
-          >
-            Edit
-          </button>
-        </div>
+        <Allowed needs={[right("update", resource, object.metadata)]}>
+          <div class="controls">
+            <button
+              type="button"
+              class="primary"
+              onClick={() => edit({ object: referenceTo(object), base, text })}
+            >
+              Edit
+            </button>
+          </div>
+        </Allowed>
       )}
     </>
   );

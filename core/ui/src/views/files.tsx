@@ -2,7 +2,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { useLoad } from "../api/hooks";
-import { findVolume, type Place, readRows, repair } from "../api/repair";
+import { findVolume, type Place, readRows, repair, repairRight } from "../api/repair";
 import type { Claim } from "../api/types";
 import { Placeholder, Section } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
@@ -71,7 +71,11 @@ export function Files({ node, path: root }: Place): VNode {
             style: "number",
             value: () => undefined,
             render: (entry) => (
-              <Action label="Remove" title={`Remove ${entry.name}?`}>
+              <Action
+                label="Remove"
+                needs={[repairRight("removefiles", node)]}
+                title={`Remove ${entry.name}?`}
+              >
                 <Confirm verb="Remove" destructive run={(signal) => remove(entry, signal)}>
                   <p>
                     {entry.type === "directory" && "Everything in it is removed too. "}This cannot be undone.

@@ -1,7 +1,7 @@
 // The mirrors of a node's data disks, and their members.
 import type { VNode } from "preact";
 import { ConfirmCode, lossOf, type OnMachine, useDiskChoice } from "../actions/disks";
-import { type DataDisk, type Member, selectorOf, updateEntry } from "../api/disks";
+import { CONFIGURE, type DataDisk, type Member, selectorOf, updateEntry } from "../api/disks";
 import { Section, StateText } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
 import { stateColumn, Table } from "../components/table";
@@ -34,7 +34,7 @@ export function MirrorAction({ machine, disk }: OnDisk): VNode | null {
   return machine.status?.appliance &&
     disk.phase === "Ready" &&
     !members.some(({ key }) => key === "mirror") ? (
-    <Action label="Add a mirror" title={`Add a mirror to ${disk.name}`}>
+    <Action label="Add a mirror" needs={CONFIGURE} title={`Add a mirror to ${disk.name}`}>
       <ChooseMember machine={machine} disk={disk} member="mirror" verb="Add" />
     </Action>
   ) : null;
@@ -50,7 +50,7 @@ function MemberActions({ machine, disk, member }: OnDisk & { member: Member }): 
   return (
     <>
       {useCode && (
-        <Action label="Use this half" title={`Continue ${name} from ${device}?`}>
+        <Action label="Use this half" needs={CONFIGURE} title={`Continue ${name} from ${device}?`}>
           <ConfirmCode machine={machine} name={name} verb="Use this half" members={{ use_half: useCode }}>
             The volumes will lack what was written only to the other half. This disk's copies of replicated
             volumes are given up.
@@ -58,14 +58,22 @@ function MemberActions({ machine, disk, member }: OnDisk & { member: Member }): 
         </Action>
       )}{" "}
       {wipeCode && (
-        <Action label="Erase and rebuild" title={`Erase ${device}, and copy ${name} to it?`}>
+        <Action
+          label="Erase and rebuild"
+          needs={CONFIGURE}
+          title={`Erase ${device}, and copy ${name} to it?`}
+        >
           <ConfirmCode machine={machine} name={name} verb="Erase" members={{ mirror_wipe: wipeCode }}>
             {lossOf(machine, device)}
           </ConfirmCode>
         </Action>
       )}{" "}
       {key && (isSpare || (key === "mirror" && mirror?.state === "Pending")) && (
-        <Action label="Replace" title={`Replace ${device ?? "the missing disk"} of ${name}`}>
+        <Action
+          label="Replace"
+          needs={CONFIGURE}
+          title={`Replace ${device ?? "the missing disk"} of ${name}`}
+        >
           <ChooseMember machine={machine} disk={disk} member={key} verb="Replace" />
         </Action>
       )}

@@ -1,5 +1,7 @@
 // From Ingress to Service to pod, with the broken link marked.
+import "./shell"; // see components/lazy.tsx
 import type { VNode } from "preact";
+import { DeployLink } from "../actions/deploy";
 import { requestJson, toApiError } from "../api/client";
 import { useLoad, useWatch } from "../api/hooks";
 import * as api from "../api/resources";
@@ -12,10 +14,21 @@ import { objectHref } from "../router";
 
 const MAX_PODS_SHOWN = 3;
 
-function HopBox({ title, object, detail, broken, pods = [] }: Hop): VNode {
+function HopBox({ title, url, object, detail, broken, pods = [] }: Hop): VNode {
   return (
     <div class={broken ? "hop broken" : "hop"}>
-      <strong>{object ? <ObjectLink to={object}>{title}</ObjectLink> : title}</strong>
+      {url ? (
+        <>
+          <strong>
+            <a class="outside" href={url} target="_blank" rel="noreferrer">
+              {title}
+            </a>
+          </strong>
+          {object && <ObjectLink to={object}>Ingress {object.name}</ObjectLink>}
+        </>
+      ) : (
+        <strong>{object ? <ObjectLink to={object}>{title}</ObjectLink> : title}</strong>
+      )}
       {detail && <span class="muted">{detail}</span>}
       {broken && <span class="cause">{broken}</span>}
       {pods.slice(0, MAX_PODS_SHOWN).map((pod) => (
@@ -33,7 +46,7 @@ function hopColumn(title: string, name: "ingress" | "service" | "pods"): Column<
   return {
     title,
     style: "text",
-    value: ({ [name]: hop }) => join(" ", hop?.title, hop?.detail, hop?.broken),
+    value: ({ [name]: hop }) => join(" ", hop?.title, hop?.object?.name, hop?.detail, hop?.broken),
     render: ({ [name]: hop }) => hop && <HopBox {...hop} />,
   };
 }
@@ -46,10 +59,11 @@ interface RouteTableProps {
   noun: string;
   namespace?: string;
   source?: Source;
+  firstStep?: VNode;
   trace(tracer: RouteTracer): Route[];
 }
 
-function RouteTable({ noun, namespace, source, trace }: RouteTableProps): VNode {
+function RouteTable({ noun, namespace, source, firstStep, trace }: RouteTableProps): VNode {
   const services = useWatch(api.services, { namespace });
   const slices = useWatch(api.endpointSlices, { namespace });
   // What was not loaded must not be reported as missing.
@@ -59,6 +73,7 @@ function RouteTable({ noun, namespace, source, trace }: RouteTableProps): VNode 
     <div class="routes stack">
       <Table
         noun={noun}
+        firstStep={firstStep}
         rowKey={({ key }) => key}
         sources={[services, slices, ...(source ? [source] : [])]}
         rows={routes.sort((a, b) => Number(isBroken(b)) - Number(isBroken(a)))}
@@ -100,7 +115,7 @@ function useMissingSecrets(ingresses: Ingress[]): string[] {
   return useLoad(keys.join(), load, 30_000).data ?? [];
 }
 
-export function Network({ namespace }: { namespace: string }): VNode {
+export default function Network({ namespace }: { namespace: string }): VNode {
   const ingresses = useWatch(api.ingresses, { namespace });
   const missing = useMissingSecrets(ingresses.items);
   const services = useWatch(api.services, { namespace });
@@ -111,12 +126,14 @@ export function Network({ namespace }: { namespace: string }): VNode {
           noun="Ingresses"
           namespace={namespace}
           source={ingresses}
+          firstStep={<DeployLink namespace={namespace} text="Deploy an image with a host name" />}
           trace={(tracer) => ingresses.items.flatMap((one) => tracer.fromIngress(one, missing))}
         />
       </Section>
       <Section title="Services">
         <RouteTable
           noun="Services"
+          firstStep={<DeployLink namespace={namespace} text="Deploy an image with a port" />}
           namespace={namespace}
           trace={(tracer) => services.items.flatMap((one) => tracer.fromService(one))}
         />

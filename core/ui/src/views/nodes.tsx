@@ -1,8 +1,10 @@
 // The list of nodes, and one node's details.
+import "./shell"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import { usePoll, useWatch } from "../api/hooks";
 import type { MachineStatus, NodeMachine, Usage } from "../api/machine-types";
 import * as api from "../api/resources";
+import { right } from "../api/rights";
 import type { KubeNode, KubeObject } from "../api/types";
 import { Age, chips, Facts, Meter, Page, Placeholder, Section, StateText } from "../components/basics";
 import { Action } from "../components/dialog";
@@ -42,9 +44,10 @@ function meterColumn(title: string, read: (node: KubeNode) => Parameters<typeof 
   };
 }
 
-export function Nodes(): VNode {
+export default function Nodes(): VNode {
   const nodes = useWatch(api.nodes);
-  const machine = lookup(useWatch(api.machines).items);
+  const machines = useWatch(api.machines).items;
+  const machine = lookup(machines);
   const member = lookup(useWatch(api.members).items);
   const usages = usePoll<{ items: Usage[] }>(api.pathOf(api.nodeUsages));
   const usage = lookup(usages.data?.items);
@@ -54,13 +57,27 @@ export function Nodes(): VNode {
       actions={
         nodes.error?.code !== 403 && (
           <>
-            <Action label="Shut down the cluster" title="Shut down the cluster?">
-              <ShutDownCluster />
-            </Action>
-            <Action label="Load an image" title="Load an image">
+            {machines.some(({ status }) => status?.appliance) && (
+              <Action
+                label="Shut down the cluster"
+                needs={[right("create", api.clusterShutdowns)]}
+                title="Shut down the cluster?"
+              >
+                <ShutDownCluster />
+              </Action>
+            )}
+            <Action
+              label="Load an image"
+              needs={[right("create", api.nodes, {}, "proxy")]}
+              title="Load an image"
+            >
               <LoadImage />
             </Action>
-            <Action label="Add a node" title="Add a node">
+            <Action
+              label="Add a node"
+              needs={[right("create", api.secrets, { namespace: "kube-system" })]}
+              title="Add a node"
+            >
               <AddNode />
             </Action>
           </>

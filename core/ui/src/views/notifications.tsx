@@ -7,7 +7,8 @@ import { request, requestJson, sleep } from "../api/client";
 import { saveWithSecret } from "../api/credentials";
 import { useWatch } from "../api/hooks";
 import type { Notifier } from "../api/machine-types";
-import { notifiers, pathOf } from "../api/resources";
+import { notifiers, pathOf, secrets } from "../api/resources";
+import { right } from "../api/rights";
 import { Notice, Page, Select } from "../components/basics";
 import { CaField } from "../components/ca-field";
 import { Action, Confirm } from "../components/dialog";
@@ -110,7 +111,11 @@ export default function Notifications(): VNode {
     <Page
       title="Notifications"
       actions={
-        <Action label="Add a notifier" title="Add a notifier">
+        <Action
+          label="Add a notifier"
+          needs={[right("create", notifiers), right("create", secrets, { namespace: "kube-system" })]}
+          title="Add a notifier"
+        >
           <AddForm />
         </Action>
       }
@@ -134,7 +139,11 @@ export default function Notifications(): VNode {
             value: () => undefined,
             render: (notifier) => (
               <>
-                <Action label="Test" title={`Test ${notifier.metadata.name}`}>
+                <Action
+                  label="Test"
+                  needs={[right("patch", notifiers, notifier.metadata)]}
+                  title={`Test ${notifier.metadata.name}`}
+                >
                   <TestForm notifier={notifier} />
                 </Action>{" "}
                 <Delete resource={{ ...notifiers, verbs: ["delete"] }} object={notifier} />

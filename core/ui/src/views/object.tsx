@@ -13,7 +13,9 @@ import { RestoreVolume } from "../actions/volume-restore";
 import { DismissRestore, UndoRestore } from "../actions/volume-restore-end";
 import { Pause, Restart, RollBack, Scale } from "../actions/workload";
 import { useWatch } from "../api/hooks";
-import { namespaceUsages, type Resource, type Subject } from "../api/resources";
+import { repairRight, SELECTED_NODE } from "../api/repair";
+import { machines, namespaceUsages, pods, type Resource, type Subject } from "../api/resources";
+import { type Right, right, useRights } from "../api/rights";
 import type { Condition, KubeObject } from "../api/types";
 import { Age, chips, Facts, Notice, ObjectLink, Page, Placeholder, Section } from "../components/basics";
 import { lazy } from "../components/lazy";
@@ -88,6 +90,22 @@ const KINDS: Record<string, KindView> = {
   "machine.keelson.dev/VolumeRestore": view({ Summary: VolumeRestoreSummary, actions: [DismissRestore] }),
   "networking.k8s.io/Ingress": view({ Summary: IngressSummary }),
 };
+
+/** What a tab needs beyond the right to read its object. */
+function rightsForTab(title: string, { resource, object: { metadata } }: Subject): Right[] {
+  const needs: Record<string, Right> = {
+    Logs:
+      resource.kind === "Node"
+        ? right("get", resource, metadata, "proxy")
+        : right("get", pods, resource.kind === "Pod" ? metadata : { namespace: metadata.namespace }, "log"),
+    Terminal: right("create", pods, metadata, "exec"),
+    Hardware: right("list", machines, metadata),
+    Storage: right("list", machines, metadata),
+    Disk: repairRight("diskusage", metadata.name),
+    Files: repairRight("listfiles", metadata.annotations?.[SELECTED_NODE]),
+  };
+  return needs[title] ? [needs[title]] : [];
+}
 
 function viewOf({ apiVersion, kind }: Resource): KindView {
   return KINDS[`${groupOf(apiVersion)}/${kind}`] ?? {};
@@ -195,6 +213,7 @@ export default function ObjectPage({
   const watched = useWatch(resource, { namespace, name });
   // A deleted object stays, so that its log and unsaved edits can still be read.
   const last = useRef<KubeObject>();
+  const may = useRights();
   const [current] = watched.items;
   last.current = current ?? last.current;
   const object = last.current;
@@ -230,15 +249,17 @@ export default function ObjectPage({
         <Notice severity="warning">This {resource.kind} is being deleted.</Notice>
       )}
       <nav class="tabs" aria-label="Tabs">
-        {tabs.map(([title, one]) => (
-          <a
-            key={title}
-            href={objectHref(referenceTo(object), title.toLowerCase())}
-            aria-current={one === Tab ? "page" : undefined}
-          >
-            {title}
-          </a>
-        ))}
+        {tabs
+          .filter(([title, one]) => one === Tab || may(rightsForTab(title, { resource, object })) !== false)
+          .map(([title, one]) => (
+            <a
+              key={title}
+              href={objectHref(referenceTo(object), title.toLowerCase())}
+              aria-current={one === Tab ? "page" : undefined}
+            >
+              {title}
+            </a>
+          ))}
       </nav>
       <Tab resource={resource} object={object} />
     </Page>

@@ -1,6 +1,8 @@
 // What is wrong, since when and why.
+
 import type { ComponentChildren, VNode } from "preact";
 import { Acknowledge } from "../actions/acknowledge";
+import { DeployLink } from "../actions/deploy";
 import { requestJson } from "../api/client";
 import { outage } from "../api/health";
 import { useLoad, useNow, usePoll, useWatch } from "../api/hooks";
@@ -204,7 +206,7 @@ export function Overview({ namespace }: { namespace: string }): VNode {
     volumes: [claims, volumes],
   };
   return (
-    <Page title="Overview">
+    <Page title="Overview" actions={<DeployLink namespace={namespace} />}>
       <div class="tiles">
         {nodes.items.length > 0 && (
           <Tile title="Nodes" page="nodes">

@@ -1,6 +1,8 @@
 // Lists of pods.
+
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
+import { DeployLink } from "../actions/deploy";
 import { withQuery } from "../api/client";
 import { usePoll, useWatch } from "../api/hooks";
 import { keyOf, type Selection } from "../api/informer";
@@ -37,7 +39,7 @@ export function usageOf({ containers = [] }: PodMetrics): { CPU: number; Memory:
   return { CPU: 1000 * total("cpu"), Memory: total("memory") };
 }
 
-export function PodTable({ selection }: { selection: Selection }): VNode {
+export function PodTable({ selection, firstStep }: { selection: Selection; firstStep?: VNode }): VNode {
   const pods = useWatch(api.pods, selection);
   const { data, error } = usePoll<{ items: PodMetrics[] }>(
     withQuery(api.pathOf(api.podMetrics, selection), { labelSelector: selection.labelSelector }),
@@ -55,6 +57,7 @@ export function PodTable({ selection }: { selection: Selection }): VNode {
         noun="pods"
         rows={pods.items}
         sources={[pods]}
+        firstStep={firstStep}
         showNamespace={!selection.namespace}
         columns={[
           stateColumn(podState),
@@ -78,7 +81,7 @@ export function PodTable({ selection }: { selection: Selection }): VNode {
 export function Pods({ namespace }: { namespace: string }): VNode {
   return (
     <Page title="Pods">
-      <PodTable selection={{ namespace }} />
+      <PodTable selection={{ namespace }} firstStep={<DeployLink namespace={namespace} />} />
     </Page>
   );
 }

@@ -1,13 +1,17 @@
 // Every kind that the API serves, and the list of any of them with the columns of `kubectl get`.
+
 import type { VNode } from "preact";
 import { useLoad, useWatch } from "../api/hooks";
 import { discover, type Resource } from "../api/resources";
+import { right } from "../api/rights";
 import type { KubeObject } from "../api/types";
-import { Notice, ObjectLink, Page, Placeholder, Warnings } from "../components/basics";
+import { Allowed, Notice, ObjectLink, Page, Placeholder, Warnings } from "../components/basics";
+import { Action } from "../components/dialog";
 import { lazy } from "../components/lazy";
 import { type Column, ObjectTable, Table } from "../components/table";
 import { NONE } from "../router";
 
+const AddData = lazy(() => import("../actions/add-data"));
 const ObjectPage = lazy(() => import("./object"));
 
 export function Resources(): VNode {
@@ -44,6 +48,24 @@ function cellValue(cell: unknown): string | number {
     : (JSON.stringify(cell ?? undefined) ?? "");
 }
 
+function AddObject({ resource, namespace }: { resource: Resource; namespace: string }): VNode | null {
+  const needs = [right("create", resource, { namespace })];
+  const title = `Add a ${resource.kind}`;
+  if (resource.apiVersion === "v1" && /^(ConfigMap|Secret)$/.test(resource.kind))
+    return (
+      <Action label={title} title={title} needs={needs}>
+        <AddData resource={resource} namespace={namespace} />
+      </Action>
+    );
+  return resource.verbs?.includes("create") ? (
+    <Allowed needs={needs}>
+      <a class="action" href="#/create">
+        Create from YAML
+      </a>
+    </Allowed>
+  ) : null;
+}
+
 function ResourceList({ resource, namespace }: { resource: Resource; namespace: string }): VNode {
   const list = useWatch(resource, { namespace, table: true });
   const columns = (list.columns ?? []).map(
@@ -58,6 +80,7 @@ function ResourceList({ resource, namespace }: { resource: Resource; namespace: 
   return (
     <Page
       title={resource.kind}
+      actions={<AddObject resource={resource} namespace={namespace || "default"} />}
       context={
         <>
           <a href="#/resources">Resources</a> / {resource.apiVersion}

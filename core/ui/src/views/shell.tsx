@@ -1,42 +1,17 @@
 // What surrounds every page: navigation, the namespace, the user, and the state of the connection.
-import type { FunctionComponent, VNode } from "preact";
-import { useErrorBoundary, useLayoutEffect, useRef } from "preact/hooks";
+import type { VNode } from "preact";
+import { useErrorBoundary, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { outage, useHealthChecks } from "../api/health";
 import { useLoad, useWatch } from "../api/hooks";
 import { namespaces } from "../api/resources";
 import { logOut, userName } from "../api/session";
 import { Age, Notice, Page, Select } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
-import { lazy } from "../components/lazy";
 import { drafts, dropDraft } from "../model/drafts";
 import { href, objectHref, route, selectedNamespace } from "../router";
 import { useStore } from "../store";
-import { Costs } from "./costs";
-import { Events } from "./events";
-import { Network } from "./network";
-import { Nodes } from "./nodes";
-import { Overview } from "./overview";
-import { Pods } from "./pods";
-import { ResourcePage, Resources } from "./resources";
-import { Workloads } from "./workloads";
-
-const PAGES: [path: string, title: string, view: FunctionComponent<{ namespace: string }>, kinds?: RegExp][] =
-  [
-    ["", "Overview", Overview],
-    ["nodes", "Nodes", Nodes, /^Node$/],
-    ["workloads", "Workloads", Workloads, /^(Deployment|(Stateful|Daemon|Replica)Set|(Cron)?Job)$/],
-    ["pods", "Pods", Pods, /^Pod$/],
-    ["network", "Network", Network, /^(Ingress|Service)$/],
-    ["volumes", "Volumes", lazy(() => import("./volumes")), /^PersistentVolume(Claim)?$/],
-    ["events", "Events", Events],
-    ["costs", "Costs", Costs],
-    ["backups", "Backups", lazy(() => import("./backups")), /^Backup$/],
-    ["notifications", "Notifications", lazy(() => import("./notifications")), /^Notifier$/],
-    ["upgrade", "Upgrade", lazy(() => import("./upgrade-start"))],
-    ["resources", "Resources", Resources, /./],
-    ["search", "Search", lazy(() => import("./search"))],
-    ["create", "Create", lazy(() => import("./create"))],
-  ];
+import { Menu, PAGES } from "./menu";
+import { ResourcePage } from "./resources";
 
 function NamespacePicker(): VNode {
   const selected = useStore(selectedNamespace);
@@ -98,7 +73,7 @@ function OtherDrafts({ segments }: { segments: string[] }): VNode {
       {others.map(([path, { object }]) => (
         <div key={path} class="controls">
           <a href={objectHref(object, "yaml")}>{`Unsaved changes to ${object.kind} ${object.name}`}</a>
-          <Action label="Discard" title={`Discard your changes to ${object.name}?`}>
+          <Action label="Discard" needs={[]} title={`Discard your changes to ${object.name}?`}>
             <Confirm verb="Discard" destructive run={async () => dropDraft(path)} />
           </Action>
         </div>
@@ -117,7 +92,7 @@ function Content({ segments }: { segments: string[] }): VNode {
       </Page>
     );
   if (segments[0] === "object") return <ResourcePage segments={segments.slice(1)} namespace={namespace} />;
-  const View = PAGES.find(([path]) => path === segments[0])?.[2];
+  const View = PAGES.find(({ path }) => path === segments[0])?.view;
   return View ? <View namespace={namespace} /> : <Page title="No such page" />;
 }
 
@@ -126,19 +101,18 @@ export function Shell(): VNode {
   const user = useLoad("", () => userName());
   const main = useRef<HTMLElement>(null);
   const page = segments.slice(0, 5).join("/"); // without an object's tab
-  const current =
-    segments[0] === "object"
-      ? PAGES.find(([, , , kinds]) => kinds?.test(segments[2] ?? ""))?.[0]
-      : segments[0];
+  const namespace = useStore(selectedNamespace);
+  const [unfolded, setUnfolded] = useState(false);
   const shown = useRef(page);
   useLayoutEffect(() => {
     if (shown.current === page) return;
     shown.current = page;
+    setUnfolded(false);
     main.current?.focus();
     scrollTo(0, 0);
   }, [page]);
   return (
-    <div class="shell">
+    <div class={unfolded ? "shell unfolded" : "shell"}>
       <header>
         <button type="button" class="skip" onClick={() => main.current?.focus()}>
           Skip to content
@@ -146,13 +120,16 @@ export function Shell(): VNode {
         <span class="brand">
           <img src="icon.svg" alt="" /> Keelson
         </span>
-        <nav aria-label="Pages" class="pages">
-          {PAGES.map(([path, title]) => (
-            <a key={path} href={`#/${path}`} aria-current={path === current ? "page" : undefined}>
-              {title}
-            </a>
-          ))}
-        </nav>
+        <button
+          type="button"
+          class="fold"
+          aria-controls="pages"
+          aria-expanded={unfolded}
+          onClick={() => setUnfolded(!unfolded)}
+        >
+          Menu
+        </button>
+        <Menu segments={segments} namespace={namespace} />
         <div class="scope">
           <NamespacePicker />
         </div>

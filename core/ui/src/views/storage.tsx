@@ -12,6 +12,7 @@ import {
 import * as disks from "../api/disks";
 import { useWatch } from "../api/hooks";
 import * as api from "../api/resources";
+import { right } from "../api/rights";
 import type { KubeNode } from "../api/types";
 import { Notice, Placeholder, Section } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
@@ -51,7 +52,7 @@ function Remove({
   name,
 }: OnMachine & { of: "data_disks" | "existing_disks"; name: string }): VNode {
   return (
-    <Action label="Remove" title={`Remove ${name} from the configuration?`}>
+    <Action label="Remove" needs={disks.CONFIGURE} title={`Remove ${name} from the configuration?`}>
       <Confirm verb="Remove" destructive run={() => disks.changeEntry(machine, of, name, () => undefined)}>
         <p>Its data stays. Running pods keep it, and new ones wait until you add it again under this name.</p>
       </Confirm>
@@ -90,7 +91,7 @@ function DataDisks({ machine }: OnMachine): VNode {
   const actions = (disk: disks.DataDisk): VNode => (
     <>
       {disk.phase === "Refused" && disk.id && disk.wipeCode && (
-        <Action label="Import" title={`Import ${disk.name}?`}>
+        <Action label="Import" needs={disks.CONFIGURE} title={`Import ${disk.name}?`}>
           <Confirm
             verb="Import"
             run={() =>
@@ -102,7 +103,7 @@ function DataDisks({ machine }: OnMachine): VNode {
         </Action>
       )}{" "}
       {disk.wipeCode && (
-        <Action label="Erase" title={`Erase ${disk.name}?`}>
+        <Action label="Erase" needs={disks.CONFIGURE} title={`Erase ${disk.name}?`}>
           <ConfirmCode
             machine={machine}
             name={disk.name}
@@ -122,7 +123,7 @@ function DataDisks({ machine }: OnMachine): VNode {
       title="Data disks"
       actions={
         appliance && (
-          <Action label="Add a data disk" title="Add a data disk">
+          <Action label="Add a data disk" needs={disks.CONFIGURE} title="Add a data disk">
             <AddDataDisk machine={machine} />
           </Action>
         )
@@ -145,11 +146,15 @@ function ExistingDisks({ machine }: OnMachine): VNode {
     return (
       <>
         {phase === "Ready" && (
-          <Action label="Create a claim" title={`Create a claim for ${name}`}>
+          <Action
+            label="Create a claim"
+            needs={[right("create", api.volumes)]}
+            title={`Create a claim for ${name}`}
+          >
             <CreateClaim machine={machine} disk={disk} />
           </Action>
         )}{" "}
-        <Action label={verb} title={`${verb}: ${name}?`}>
+        <Action label={verb} needs={disks.CONFIGURE} title={`${verb}: ${name}?`}>
           <Confirm
             verb={verb}
             run={() => disks.updateEntry(machine, "existing_disks", name, { writable: !writable })}
@@ -165,7 +170,7 @@ function ExistingDisks({ machine }: OnMachine): VNode {
     <Section
       title="Existing disks"
       actions={
-        <Action label="Mount an existing disk" title="Mount an existing disk">
+        <Action label="Mount an existing disk" needs={disks.CONFIGURE} title="Mount an existing disk">
           <MountExisting machine={machine} />
         </Action>
       }

@@ -3,15 +3,17 @@ import "./shell"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { useTask, useWatch } from "../api/hooks";
-import { members } from "../api/resources";
+import { machines, members, upgrades } from "../api/resources";
+import { right } from "../api/rights";
 import { planUpgrade, startUpgrade, type UpgradePlan } from "../api/upgrade";
-import { Failure, Notice, Page, Select, Warnings } from "../components/basics";
+import { Allowed, Facts, Failure, Notice, Page, Placeholder, Select, Warnings } from "../components/basics";
 import { Checkbox, FileField, TextField } from "../components/fields";
 import { Progress } from "../components/progress";
 import { count } from "../model/format";
 import { isVoter } from "../model/problems";
 import { UpgradeProgress } from "./upgrade";
 
+const MAX_NAMED_NODES = 5;
 const SOURCES: [string, string][] = [
   ["files", "Upload files"],
   ["image", "Pull from a registry"],
@@ -107,12 +109,35 @@ function Confirmation({ plan, cancel }: { plan: UpgradePlan; cancel(): void }): 
 
 export default function UpgradePage(): VNode {
   const [plan, setPlan] = useState<UpgradePlan>();
+  const source = useWatch(machines);
+  const known = source.items.filter(({ status }) => status?.version);
+  const versions = [...Map.groupBy(known, ({ status }) => status?.version)].map(([version, some]) => (
+    <span key={version} class="line">
+      <strong>{version}</strong> on{" "}
+      {some.length > MAX_NAMED_NODES
+        ? count(some.length, "node")
+        : some.map(({ metadata }) => metadata.name).join(", ")}
+    </span>
+  ));
+  const hosts = known.filter(({ status }) => !status?.appliance);
   return (
     <Page title="Upgrade">
-      {plan ? (
-        <Confirmation plan={plan} cancel={() => setPlan(undefined)} />
-      ) : (
-        <ReleaseForm onPlan={setPlan} />
+      <Placeholder source={source} />
+      {versions.length > 0 && <Facts facts={{ "Current version": versions }} />}
+      {hosts.length > 0 && (
+        <Notice>
+          This page upgrades only appliances, and the cluster has {count(hosts.length, "Linux host")}. On
+          Linux hosts, install the new package.
+        </Notice>
+      )}
+      {known.length > hosts.length && (
+        <Allowed needs={[right("create", upgrades)]} otherwise="You may not start an upgrade.">
+          {plan ? (
+            <Confirmation plan={plan} cancel={() => setPlan(undefined)} />
+          ) : (
+            <ReleaseForm onPlan={setPlan} />
+          )}
+        </Allowed>
       )}
       <UpgradeProgress />
     </Page>

@@ -1,6 +1,7 @@
 // PersistentVolumeClaims with their use and their last backup.
 import "./shell"; // see components/lazy.tsx
 import type { VNode } from "preact";
+import { DeployLink } from "../actions/deploy";
 import { usePoll, useWatch } from "../api/hooks";
 import { keyOf } from "../api/informer";
 import type { Usage } from "../api/machine-types";
@@ -39,9 +40,11 @@ function userLinks([first, ...others]: Pod[]): VNode | undefined {
 export function ClaimTable({
   namespace,
   claims,
+  firstStep,
 }: {
   namespace?: string;
   claims: Source & { items: Claim[] };
+  firstStep?: VNode;
 }): VNode {
   const pods = useWatch(api.pods, { namespace });
   const usages = usePoll<{ items: Usage[] }>(api.pathOf(api.namespaceUsages, { namespace }));
@@ -99,6 +102,7 @@ export function ClaimTable({
       <ObjectTable
         noun="PersistentVolumeClaims"
         rows={claims.items}
+        firstStep={firstStep}
         sources={
           claims.error ? [claims] : [claims, pods, usages, ...(backups.error?.code === 403 ? [] : [backups])]
         }
@@ -140,7 +144,11 @@ export default function Volumes({ namespace }: { namespace: string }): VNode {
       title="Volumes"
       actions={<ObjectLink to={{ kind: "PersistentVolume", name: "" }}>PersistentVolumes</ObjectLink>}
     >
-      <ClaimTable namespace={namespace} claims={useWatch(api.claims, { namespace })} />
+      <ClaimTable
+        namespace={namespace}
+        claims={useWatch(api.claims, { namespace })}
+        firstStep={<DeployLink namespace={namespace} text="Deploy an image with a volume" />}
+      />
       <DeletedVolumes namespace={namespace} />
     </Page>
   );

@@ -1,5 +1,7 @@
 // The list of workloads, and one workload's rollout.
-import type { VNode } from "preact";
+
+import type { ComponentChildren, VNode } from "preact";
+import { DeployLink } from "../actions/deploy";
 import { useWatch } from "../api/hooks";
 import type { Snapshot } from "../api/informer";
 import * as api from "../api/resources";
@@ -41,6 +43,7 @@ function WorkloadTable(props: {
   rows: Workload[];
   sources: Source[];
   namespace?: string;
+  firstStep?: ComponentChildren;
 }): VNode {
   return (
     <ObjectTable
@@ -64,8 +67,14 @@ export function Workloads({ namespace }: { namespace: string }): VNode {
   const lists = useWorkloads(namespace);
   const rows = lists.flatMap(({ items }) => items).filter((one) => controllerOf(one)?.kind !== "CronJob");
   return (
-    <Page title="Workloads">
-      <WorkloadTable noun="workloads" rows={rows} sources={lists} namespace={namespace} />
+    <Page title="Workloads" actions={rows.length > 0 && <DeployLink namespace={namespace} />}>
+      <WorkloadTable
+        noun="workloads"
+        rows={rows}
+        sources={lists}
+        namespace={namespace}
+        firstStep={<DeployLink namespace={namespace} />}
+      />
     </Page>
   );
 }
