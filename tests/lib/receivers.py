@@ -73,7 +73,7 @@ def serving(ready_url: str, argv: list[str], config: Object) -> Iterator[None]:
             process.wait(DEADLINE)
 
 
-def add_notifier(api: Api, name: str, format: str, secret: dict[str, str], **spec: str) -> None:
+def add_notifier(api: Api, name: str, format: str, secret: dict[str, str], **spec: object) -> None:
     api.apply({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name, "namespace": "kube-system"}, "stringData": secret},
               {"apiVersion": "machine.keelson.dev/v1alpha1", "kind": "Notifier", "metadata": {"name": name},
                "spec": {"format": format, "secretName": name, **spec}})

@@ -96,6 +96,8 @@
     X(EXISTING_DISKS, 5, OLD_RELEASE, "") \
     /* The cluster may be shut down: a NodeMachine's spec.power may have a deadline. */ \
     X(CLUSTER_SHUTDOWN, 5, OLD_RELEASE, "") \
+    /* A Notifier may have spec.workloads. */ \
+    X(NOTIFIED_WORKLOADS, 5, OLD_RELEASE, "") \
     /* Data disks may be mirrored. */ \
     X(MIRRORS, 5, OLD_RELEASE, "") \
     /* Volumes may be replicated. */ \

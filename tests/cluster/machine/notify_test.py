@@ -25,7 +25,7 @@ ADDRESS = f"127.0.0.1:{cluster.free_port()}"
 TEXT = '<!channel> "grün" & *bold*'
 servers = contextlib.ExitStack()
 scratch = servers.enter_context(tempfile.TemporaryDirectory())
-behind_alertmanager, receiver = Recorder(), Recorder()
+behind_alertmanager, receiver, of_workloads = Recorder(), Recorder(), Recorder()
 
 
 def passed_on(name: str, status: str) -> Object:
@@ -48,8 +48,11 @@ def the_guide_reaches_alertmanager(c: Control) -> None:
     shell.run(PAGE, "Add a Notifier")
     expect(f"{ADDRESS} responded with HTTP 200 OK" in (said := shell.run(PAGE, "Test it")), said)
     expect("KeelsonTest" in (alerts := read(f"http://{ADDRESS}/api/v2/alerts")), alerts)
+    shell.run(PAGE, "Send failed workloads")
     shell.check_all_run("tests/cluster/machine/notify_test.py")
     add_notifier(c.api, "json", "JSON", {"url": receiver.url + "/json"})
+    add_notifier(c.api, "apps", "JSON", {"url": of_workloads.url}, workloads=True)
+    c.k("create", "deployment", "web", "--image=absent")
 
 
 def the_metric_counts_the_problems(c: Control) -> None:
@@ -123,8 +126,17 @@ def a_problem_arrives(c: Control) -> None:
     same(sent["message"], f"Problem: bad is not Ready: {TEXT}")
 
 
+def a_failed_workload_arrives_only_with_the_switch(_: Control) -> None:
+    def names(recorder: Recorder) -> set[str]:
+        return {alert["name"] for request in recorder.requests for alert in json.loads(request.body)["alerts"]}
+    until(lambda: names(of_workloads), lambda found: found >= {"bad", "web"}, seconds=300)
+    expect("the Deployment default/web has 0 of 1 pods ready" in (said := of_workloads.requests[-1].body.decode()), said)
+    expect("web" not in names(receiver), names(receiver))
+
+
 STEPS = [the_guide_reaches_alertmanager, the_metric_counts_the_problems, invalid_notifiers_are_rejected,
-         a_private_ca_and_credentials_are_used_and_never_shown, a_credential_in_utf16_is_refused_by_name, a_problem_arrives]
+         a_private_ca_and_credentials_are_used_and_never_shown, a_credential_in_utf16_is_refused_by_name, a_problem_arrives,
+         a_failed_workload_arrives_only_with_the_switch]
 
 if __name__ == "__main__":
     with servers:

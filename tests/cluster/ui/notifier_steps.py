@@ -26,8 +26,13 @@ def a_notifier_is_added_and_its_test_shows_the_real_result(shop: Shop, page: Pag
     page.shows("metadata.name", at="dialog [role=alert]")
     same(secrets(), [])
     page.fill("Name", "chat")
+    page.field("Also send failed workloads").click()
     page.picture("notifier-add")
     page.confirm("Add")
+    page.row("chat", "with workloads")
+    page.click("Omit workloads")
+    page.confirm("Omit workloads")
+    same(shop.get("notifier/chat")["spec"].get("workloads"), None)
     page.refused("Test", "Send", "responded with HTTP 403 Forbidden", close=False)
     page.picture("notifier-refused")
     receiver.status = 200

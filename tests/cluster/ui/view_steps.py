@@ -1,6 +1,7 @@
 """What each view shows about shop.yaml."""
 
 import re
+from typing import Any
 
 from control import expect
 from page import Page
@@ -33,6 +34,40 @@ def the_overview_says_what_is_wrong_since_when_and_why(shop: Shop, page: Page) -
     page.click("Read the log")
     page.choose("Run", "Previous")
     page.shows("cannot reach the payment service", at="pre")
+
+
+def each_broken_application_has_one_row_with_its_root_cause(shop: Shop, page: Page) -> None:
+    def template(name: str, pod: dict[str, Any] | None = None, **container: Any) -> dict[str, Any]:
+        return {"metadata": {"labels": {"app": name}}, "spec": {"containers": [{"name": "c", "image": "demo/web:1", **container}], **(pod or {})}}
+
+    def create(api_version: str, kind: str, name: str, **spec: Any) -> None:
+        shop.api().create({"apiVersion": api_version, "kind": kind, "metadata": {"name": name, "namespace": "broken"}, "spec": spec})
+
+    shop.create("v1", "Namespace", "broken")
+    create("v1", "PersistentVolumeClaim", "data", storageClassName="absent", accessModes=["ReadWriteOnce"], resources={"requests": {"storage": "1Gi"}})
+    for kind, name, pod in (("Deployment", "crash", template("crash", command=["sh", "-c", "exit 4"], readinessProbe={"tcpSocket": {"port": 1}})),
+                            ("Deployment", "image", template("image", image="demo/absent:1", imagePullPolicy="Never")),
+                            ("Deployment", "account", template("account", {"serviceAccountName": "absent"})),
+                            ("StatefulSet", "disk", template("disk", {"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]}))):
+        create("apps/v1", kind, name, replicas=2, selector={"matchLabels": {"app": name}}, template=pod)
+    create("batch/v1", "Job", "once", backoffLimit=0, template=template("once", {"restartPolicy": "Never"}, command=["sh", "-c", "exit 5"]))
+    create("v1", "Service", "crash", selector={"app": "crash"}, ports=[{"port": 80}])
+    create("v1", "Service", "typo", selector={"app": "carsh"}, ports=[{"port": 80}])
+    for name in ("crash", "typo", "absent"):
+        create("networking.k8s.io/v1", "Ingress", name, rules=[{"host": f"{name}.example", "http": {"paths": [
+            {"path": "/", "pathType": "Prefix", "backend": {"service": {"name": name, "port": {"number": 80}}}}]}}])
+    page.go("")
+    page.choose("Namespace", "broken")
+    rows = (("Deployment broken/crash", "exited with code 4", "Breaks the Ingress crash", "Read the log"), ("Deployment broken/image", "ErrImageNeverPull"),
+            ("Deployment broken/account", "Cannot create pods", "absent"), ("StatefulSet broken/disk", "PersistentVolumeClaim broken/data", "absent"),
+            ("Job broken/once", "exited with code 5"), ("Ingress broken/typo", "app=carsh"), ("Ingress broken/absent", "The Service does not exist"))
+    for row in rows:
+        page.shows(*row, at=PROBLEM)
+    retry(lambda: same(sorted(text for text in page.texts(PROBLEM + " [data-title=Object]") if "broken/" in text), sorted(row[0] for row in rows)))
+    page.picture("root-causes")
+    page.choose("Namespace", "All namespaces")
+    shop.api().delete("namespaces", "broken")
+    retry(lambda: same(shop.api().find("namespace", "broken"), None))
 
 
 def the_first_view_loads_only_what_it_shows(_: Shop, page: Page) -> None:
@@ -154,7 +189,7 @@ def pods_events_volumes_and_costs_are_shown(shop: Shop, page: Page) -> None:
     page.shows("Memory", "peak", at=".chart")
 
 
-STEPS = [the_first_view_loads_only_what_it_shows,
+STEPS = [the_first_view_loads_only_what_it_shows, each_broken_application_has_one_row_with_its_root_cause,
          the_overview_says_what_is_wrong_since_when_and_why, the_broken_link_of_each_route_is_marked, a_long_list_is_paged_filtered_sorted_and_live,
          details_show_secret_values_on_request_and_only_own_events, the_log_of_a_pod_that_is_initializing_is_that_of_its_init_container,
          every_view_loads_and_fits_a_phone, a_node_shows_graphs_hardware_and_its_log, pods_events_volumes_and_costs_are_shown]

@@ -26,7 +26,7 @@ struct assessment {
     enum health_kind_id kind;
     const char *namespace;
     struct permissions may_read;
-    bool only_problems, as_metrics;
+    bool only_problems, skips_workloads, as_metrics;
 };
 
 static bool allows(struct api_request *r, struct permissions *p, const struct auth_ask *ask)
@@ -163,7 +163,7 @@ static void begin_kind(struct object_scan *s)
     for (; h->kind < HEALTH_KINDS; h->kind++) {
         const struct health_kind *k = &health_kinds[h->kind];
         const char *ns = k->workload ? h->namespace : "";
-        if (!h->may_read.kinds[h->kind] || (k->workload && h->only_problems))
+        if (!h->may_read.kinds[h->kind] || (k->workload && h->skips_workloads))
             continue;
         const char *prefix =
             arena_printf(&s->scratch, "/%s/%s%s%s", k->group[0] ? k->group : "core", k->resource,
@@ -192,6 +192,7 @@ void health_report_serve(struct api_request *r)
     health_cluster_init(&h->cluster, &r->arena, api_now_us(r->api) / 1000);
     h->as_metrics = str_is(r->url.path, HEALTH_METRICS_PATH);
     h->only_problems = h->as_metrics || url_flag(&r->url, HEALTH_ONLY_PROBLEMS);
+    h->skips_workloads = h->only_problems && !url_flag(&r->url, HEALTH_WORKLOADS);
     h->cluster.report.max_findings = h->only_problems ? MAX_ONLY_PROBLEMS : MAX_FINDINGS;
     h->namespace = namespace;
     h->may_read = may_read;

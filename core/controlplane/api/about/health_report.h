@@ -5,7 +5,8 @@
  *
  * kube/health/report.h describes a finding. Any authenticated user may request it, because it
  * covers only what that user may list. It reads this member's replica, in steps. With the parameter
- * HEALTH_ONLY_PROBLEMS it skips the workloads, which cause only notes, and omits less.
+ * HEALTH_ONLY_PROBLEMS it skips the workloads, which cause only notes, and omits less. With
+ * HEALTH_WORKLOADS too, it omits as little but has them.
  *
  * HEALTH_METRICS_PATH counts the same problems by reason and kind. It names no object, and covers
  * the whole cluster for whoever may get that path.
@@ -15,6 +16,7 @@
 
 #define HEALTH_METRICS_PATH  "/metrics/health"
 #define HEALTH_ONLY_PROBLEMS "onlyProblems"
+#define HEALTH_WORKLOADS     "workloads"
 #define HEALTH_NO_QUORUM     "No quorum" /* a reason */
 
 struct api;

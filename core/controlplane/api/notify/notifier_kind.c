@@ -41,6 +41,10 @@ static void validate(struct write *w)
     if (w->is_create && !format_allows(store_format(w->api->store), GATE_NOTIFIERS))
         field_forbidden(&w->errors, f,
                         "requires that all control plane nodes are confirmed on this release");
+    if (json_path_bool(spec, "workloads", false) &&
+        !format_allows(store_format(w->api->store), GATE_NOTIFIED_WORKLOADS))
+        field_forbidden(&w->errors, FIELD(f, "workloads"),
+                        "requires that all control plane nodes are confirmed on this release");
     if (message_format_of(format) == MESSAGE_FORMATS)
         field_invalid_str(&w->errors, FIELD(f, "format"), format,
                           "must be Alertmanager, Ntfy, Slack, JSON or Heartbeat");

@@ -14,6 +14,7 @@
 
 #define KEYS     "/machine.keelson.dev/notifiers/"
 #define KEYS_END "/machine.keelson.dev/notifiers0"
+#define PROBLEMS HEALTH_REPORT_PATH "?" HEALTH_ONLY_PROBLEMS "=true"
 
 struct notifiers {
     struct notifier_context context;
@@ -23,12 +24,14 @@ struct notifiers {
     struct loop_timer timer;
     struct client_call *call; /* of the check in progress */
     bool changed;             /* a spec has, during that check */
+    bool wants_workloads;     /* some Notifier did in the last check */
     struct map by_key;        /* of struct notifier */
 };
 
 struct round {
     struct notifiers *all;
     struct alerts_check check;
+    const struct json *with_workloads; /* check.problems, and the notes about workloads; or NULL */
     bool leading;
     bool others_report; /* lost quorum */
 };
@@ -50,6 +53,10 @@ static bool step_one(void *ctx, struct store_value *v)
         log_warn("notifiers: out of memory");
         return true;
     }
+    if (json_path_bool(object, "spec.workloads", false)) {
+        all->wants_workloads = true;
+        check.problems = round->with_workloads ?: check.problems;
+    }
     if (round->others_report && !notifier_reports_quorum(n))
         check.problems = NULL;
     notifier_step(n, object, &check, round->leading);
@@ -62,6 +69,7 @@ static void step_all(struct round *round)
     struct notifiers *all = round->all;
     struct store_snapshot *snapshot;
     bool any = true;
+    all->wants_workloads = false;
     round->check.now_ms = loop_now_ms(all->api->loop);
     round->check.unix_s = api_now_us(all->api) / 1000000;
     if (store_snapshot_take(all->api->store, &snapshot) == 0) {
@@ -100,6 +108,16 @@ static void check_as_follower(struct notifiers *all)
                              .others_report = !is_first_reachable_voter(all->api)});
 }
 
+/* Problems come first, so that tenants' workloads get only the room that is left for alerts. */
+static const struct json *add_workloads(struct arena *a, const struct json *report)
+{
+    struct json *all = json_clone(a, json_get(report, "problems"));
+    for (const struct json *note = json_first(json_get(report, "notes")); note; note = note->next)
+        if (str_is(json_path_str(note, "object.apiVersion"), "apps/v1"))
+            json_append(a, all, json_clone(a, note));
+    return a->failed ? NULL : all;
+}
+
 static void report_read(void *ctx, const struct client_reply *reply)
 {
     struct notifiers *all = ctx;
@@ -114,6 +132,7 @@ static void report_read(void *ctx, const struct client_reply *reply)
     }
     if (reply->rc == 0 && json_parse(&a, reply->body, &json_options_trusted, &body, NULL) == 0) {
         round.check.problems = json_get(body, "problems");
+        round.with_workloads = all->wants_workloads ? add_workloads(&a, body) : NULL;
     } else {
         const struct health_finding finding = {{"", "", NULL}, true, "Not checked", NULL};
         struct health_report report;
@@ -138,7 +157,8 @@ static void quorum_confirmed(void *ctx, const struct client_reply *reply)
     struct notifiers *all = ctx;
     all->call = NULL;
     if (reply->rc == 0)
-        get(all, HEALTH_REPORT_PATH "?" HEALTH_ONLY_PROBLEMS "=true", report_read);
+        get(all, all->wants_workloads ? PROBLEMS "&" HEALTH_WORKLOADS "=true" : PROBLEMS,
+            report_read);
     else if (store_leading(all->api->store)) /* it may lack the last leader's status */
         loop_timer_set(all->api->loop, &all->timer, ALERTS_CHECK_MS);
     else

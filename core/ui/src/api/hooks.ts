@@ -16,14 +16,19 @@ token.subscribe(() => {
   shared.clear();
 });
 
+const UNWANTED = new Store<Snapshot<KubeObject>>({ items: [], loading: false });
+
+/** Without `wanted`, it requests nothing and has no items. */
 export function useWatch<T extends KubeObject>(
   resource: Resource<T>,
   selection: Selection = {},
+  wanted = true,
 ): Snapshot<T> {
   const key = JSON.stringify([resource.apiVersion, resource.plural, selection]);
-  const entry = shared.get(key) ?? { informer: new Informer(resource, selection), users: 0 };
-  shared.set(key, entry);
+  if (wanted && !shared.has(key)) shared.set(key, { informer: new Informer(resource, selection), users: 0 });
+  const entry = wanted ? shared.get(key) : undefined;
   useLayoutEffect(() => {
+    if (!entry) return;
     entry.users++;
     clearTimeout(entry.timer);
     return () => {
@@ -34,7 +39,7 @@ export function useWatch<T extends KubeObject>(
       }, LINGER_MS);
     };
   }, [entry, key]);
-  return useStore(entry.informer) as Snapshot<T>;
+  return useStore(entry?.informer ?? UNWANTED) as Snapshot<T>;
 }
 
 export interface Loaded<T> {

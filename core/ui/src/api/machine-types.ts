@@ -168,7 +168,7 @@ interface NotifierStatus extends Progress {
 }
 
 export interface Notifier extends KubeObject<NotifierStatus> {
-  spec: { format: string; secretName: string; clusterName?: string; ca?: string };
+  spec: { format: string; secretName: string; clusterName?: string; ca?: string; workloads?: boolean };
 }
 
 export interface ClientCertificate extends KubeObject {

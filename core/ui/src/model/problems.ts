@@ -23,6 +23,8 @@ const EXPIRY_WARNING_MS = 30 * DAY_MS;
 export interface Problem extends State {
   /** With an empty name, the list of that kind. */
   object: Reference;
+  /** If the object is an application: the part of it that has this state. */
+  cause?: Reference;
   /** Of a node's finding, which stays until it is acknowledged. */
   id?: string;
 }

@@ -29,12 +29,16 @@ const RULES: [pattern: RegExp, text: string, place?: string][] = [
   [/^ClientCertificate /, "keelson access renew"],
   [/^PersistentVolumeClaim Volume/, "Raise its size", "yaml"],
   [/^Deployment Rollout/, "Roll it back", "details"],
+  [/^Ingress /, "See its routes", "details"],
   [/^CronJob /, "See its Jobs", "details"],
   [/^Node |^Job Failed|^Pod (Init:)?(Crash|Restarting|Error|OOM)/, "Read the log", "logs"],
   [/ Not ready$/, "See its pods", "details"],
 ];
 
-export function remedyOf({ object, label }: Problem): { text: string; href?: string } {
+export function remedyOf({ object: application, cause: object = application, label }: Problem): {
+  text: string;
+  href?: string;
+} {
   const [, text, place] = RULES.find(([pattern]) => pattern.test(`${object.kind} ${label}`)) ?? [
     null,
     "See its events",

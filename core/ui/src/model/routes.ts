@@ -1,6 +1,14 @@
 // Follows each Ingress path and Service port to its pods, and finds where that fails.
 import { keyOf } from "../api/informer";
-import type { EndpointSlice, Ingress, IngressBackend, Reference, Service, ServicePort } from "../api/types";
+import type {
+  EndpointSlice,
+  Ingress,
+  IngressBackend,
+  Labels,
+  Reference,
+  Service,
+  ServicePort,
+} from "../api/types";
 import { referenceTo } from "../router";
 import { join, labelPairs } from "./format";
 
@@ -12,6 +20,8 @@ export interface Hop {
   detail?: string;
   /** Why traffic stops here. */
   broken?: string;
+  /** Of the pods that it should lead to. */
+  selector?: Labels;
   pods?: { object: Reference; ready: boolean }[];
 }
 
@@ -97,7 +107,7 @@ export class RouteTracer {
           port && `to ${port.targetPort}/${port.protocol}`,
         ),
       },
-      pods: podsHop(service, port, this.slices.get(keyOf(service)) ?? []),
+      pods: { ...podsHop(service, port, this.slices.get(keyOf(service)) ?? []), selector: spec.selector },
     };
   }
 

@@ -8,6 +8,7 @@ import type {
   KubeNode,
   KubeObject,
   Pod,
+  Reference,
   Workload,
 } from "../api/types";
 import { count, join } from "./format";
@@ -33,7 +34,7 @@ export function isReady(object: KubeObject): boolean {
   return condition(object, "Ready")?.status === "True";
 }
 
-export function controllerOf(object: KubeObject): { kind: string; uid: string } | undefined {
+export function controllerOf(object: KubeObject): (Reference & { uid: string }) | undefined {
   return object.metadata.ownerReferences?.find((owner) => owner.controller);
 }
 
@@ -187,4 +188,11 @@ export function workloadState(workload: Workload): State {
 export function fillSeverity(used: number, capacity: number): Severity {
   if (capacity <= 0 || used < 0.8 * capacity) return "ok";
   return used < 0.9 * capacity ? "warning" : "error";
+}
+
+/** The names of its PersistentVolumeClaims. */
+export function claimsOf({ metadata, spec }: Pod): string[] {
+  return (spec.volumes ?? []).flatMap(({ name, ephemeral, persistentVolumeClaim }) =>
+    ephemeral ? `${metadata.name}-${name}` : (persistentVolumeClaim?.claimName ?? []),
+  );
 }

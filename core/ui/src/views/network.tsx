@@ -2,9 +2,9 @@
 import "./shell"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import { DeployLink } from "../actions/deploy";
-import { requestJson, toApiError } from "../api/client";
-import { useLoad, useWatch } from "../api/hooks";
+import { useWatch } from "../api/hooks";
 import * as api from "../api/resources";
+import { useMissingSecrets } from "../api/tls-secrets";
 import type { Ingress, Service } from "../api/types";
 import { ObjectLink, Page, Section, type Source } from "../components/basics";
 import { type Column, Table } from "../components/table";
@@ -86,33 +86,6 @@ function RouteTable({ noun, namespace, source, firstStep, trace }: RouteTablePro
       />
     </div>
   );
-}
-
-/** Of those that the user may read. Only their metadata is requested. */
-function useMissingSecrets(ingresses: Ingress[]): string[] {
-  const accept = "application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io";
-  const keys = [
-    ...new Set(
-      ingresses.flatMap(({ metadata, spec }) =>
-        (spec.tls ?? []).flatMap(({ secretName = "" }) =>
-          /^\w[\w.-]*$/.test(secretName) ? `${metadata.namespace}/${secretName}` : [],
-        ),
-      ),
-    ),
-  ];
-  const load = async (signal: AbortSignal): Promise<string[]> => {
-    const missing = [];
-    for (const key of keys) {
-      const [namespace, name] = key.split("/");
-      const error = await requestJson(api.pathOf(api.secrets, { namespace, name }), { accept, signal }).then(
-        () => undefined,
-        toApiError,
-      );
-      if (error?.code === 404) missing.push(key);
-    }
-    return missing;
-  };
-  return useLoad(keys.join(), load, 30_000).data ?? [];
 }
 
 export default function Network({ namespace }: { namespace: string }): VNode {

@@ -12,7 +12,7 @@ import { right } from "../api/rights";
 import { Notice, Page, Select } from "../components/basics";
 import { CaField } from "../components/ca-field";
 import { Action, Confirm } from "../components/dialog";
-import { TextField } from "../components/fields";
+import { Checkbox, TextField } from "../components/fields";
 import { ObjectTable, stateColumn, timeColumn } from "../components/table";
 import type { State } from "../model/state";
 
@@ -34,12 +34,22 @@ function AddForm(): VNode {
   const [username, setUsername] = useState("");
   const [secret, setSecret] = useState("");
   const [ca, setCa] = useState("");
+  const [workloads, setWorkloads] = useState(false);
   const metadata = { name: name ?? format.toLowerCase() };
   const add = (): Promise<void> =>
     saveWithSecret("notifier", { url, username, [username ? "password" : "token"]: secret }, (secretName) =>
       requestJson(pathOf(notifiers), {
         method: "POST",
-        body: { metadata, spec: { format, secretName, clusterName, ca } },
+        body: {
+          metadata,
+          spec: {
+            format,
+            secretName,
+            clusterName,
+            ca,
+            workloads: (workloads && format !== "Heartbeat") || undefined,
+          },
+        },
       }),
     );
   return (
@@ -61,6 +71,9 @@ function AddForm(): VNode {
       />
       {format !== "Heartbeat" && (
         <TextField label="Cluster name in messages" required value={clusterName} onChange={setClusterName} />
+      )}
+      {format !== "Heartbeat" && (
+        <Checkbox label="Also send failed workloads" checked={workloads} onChange={setWorkloads} />
       )}
       <TextField label="User name (optional)" value={username} onChange={setUsername} />
       <TextField
@@ -100,6 +113,26 @@ function TestForm({ notifier }: { notifier: Notifier }): VNode {
   );
 }
 
+function WorkloadSwitch({ notifier: { metadata, spec } }: { notifier: Notifier }): VNode | null {
+  if (spec.format === "Heartbeat") return null;
+  const body = { spec: { workloads: spec.workloads ? null : true } };
+  const label = spec.workloads ? "Omit workloads" : "Send workloads";
+  return (
+    <Action
+      label={label}
+      title={`${label} with ${metadata.name}?`}
+      needs={[right("patch", notifiers, metadata)]}
+    >
+      <Confirm verb={label} run={() => request(pathOf(notifiers, metadata), { method: "PATCH", body })}>
+        <p>
+          It {spec.workloads ? "no longer" : "also"} tells you of Deployments, StatefulSets and DaemonSets
+          that lack ready pods.
+        </p>
+      </Confirm>
+    </Action>
+  );
+}
+
 function notifierState({ status }: Notifier): State {
   const label = status?.phase ?? "Waiting";
   return { label, severity: label === "Delivered" ? "ok" : label === "Failed" ? "error" : "neutral" };
@@ -130,7 +163,10 @@ export default function Notifications(): VNode {
         sources={[list]}
         columns={[
           stateColumn(notifierState),
-          { title: "Format", value: ({ spec }) => spec.format },
+          {
+            title: "Format",
+            value: ({ spec }) => `${spec.format}${spec.workloads ? ", with workloads" : ""}`,
+          },
           timeColumn<Notifier>("Last delivery", ({ status }) => status?.lastDeliveryTime),
           { title: "Message", style: "text", value: ({ status }) => status?.message },
           {
@@ -146,6 +182,7 @@ export default function Notifications(): VNode {
                 >
                   <TestForm notifier={notifier} />
                 </Action>{" "}
+                <WorkloadSwitch notifier={notifier} />{" "}
                 <Delete resource={{ ...notifiers, verbs: ["delete"] }} object={notifier} />
               </>
             ),

@@ -8,12 +8,15 @@ import { outage } from "../api/health";
 import { useLoad, useNow, usePoll, useWatch } from "../api/hooks";
 import type { Metric, Usage } from "../api/machine-types";
 import * as api from "../api/resources";
+import { useMissingSecrets } from "../api/tls-secrets";
 import type { KubeNode } from "../api/types";
 import { LoadErrors, Meter, Notice, Page, Section, type Source } from "../components/basics";
 import { stateColumn, Table, timeColumn } from "../components/table";
-import { formatCpu, HOUR_MS, join, MINUTE_MS, parseQuantity } from "../model/format";
+import { byApplication, describeObject } from "../model/applications";
+import { formatCpu, HOUR_MS, MINUTE_MS, parseQuantity } from "../model/format";
 import * as find from "../model/problems";
 import { remedyOf } from "../model/remedies";
+import { type Route, RouteTracer } from "../model/routes";
 import { isFinished, isReady } from "../model/state";
 import { objectHref } from "../router";
 import { useStore } from "../store";
@@ -66,13 +69,11 @@ function CapacityTiles({ nodes, usages }: { nodes: KubeNode[]; usages: Usage[] }
   );
 }
 
-function objectText({ object }: find.Problem): string {
-  return object.name ? `${object.kind} ${join("/", object.namespace, object.name)}` : `${object.kind}s`;
-}
-
 function objectLink(problem: find.Problem): VNode {
   const { object } = problem;
-  return <a href={(!object.name && remedyOf(problem).href) || objectHref(object)}>{objectText(problem)}</a>;
+  return (
+    <a href={(!object.name && remedyOf(problem).href) || objectHref(object)}>{describeObject(object)}</a>
+  );
 }
 
 function remedyLink(problem: find.Problem): VNode {
@@ -118,7 +119,7 @@ function Problems({
             {
               title: "Object",
               style: "text",
-              value: objectText,
+              value: ({ object }) => describeObject(object),
               render: objectLink,
             },
             { title: "Cause", style: "text", value: ({ detail }) => detail },
@@ -166,6 +167,23 @@ function useFillingSince(usages: Usage[]): Map<string, string | undefined> | und
   ).data;
 }
 
+/** Of all Ingresses. A new one has a minute to get its address. */
+function useRoutes(namespace: string, now: number): [Route[], Source[]] {
+  const ingresses = useWatch(api.ingresses, { namespace });
+  const services = useWatch(api.services, { namespace }, ingresses.items.length > 0);
+  const slices = useWatch(api.endpointSlices, { namespace }, ingresses.items.length > 0);
+  const missing = useMissingSecrets(ingresses.items);
+  const sources = [ingresses, services, slices];
+  // What was not loaded must not be reported as missing.
+  if (sources.some(({ loading, error }) => loading || error)) return [[], sources];
+  const tracer = new RouteTracer(services.items, slices.items);
+  const settled = ingresses.items.filter(
+    ({ metadata, status }) =>
+      status?.loadBalancer?.ingress || now - Date.parse(metadata.creationTimestamp ?? "") > MINUTE_MS,
+  );
+  return [settled.flatMap((one) => tracer.fromIngress(one, missing)), sources];
+}
+
 export function Overview({ namespace }: { namespace: string }): VNode {
   const now = useNow();
   const nodes = useWatch(api.nodes);
@@ -184,17 +202,17 @@ export function Overview({ namespace }: { namespace: string }): VNode {
 
   const usages = disks.data?.items ?? [];
   const fillingSince = useFillingSince(usages);
-  const problems = [
+  const [routes, routeSources] = useRoutes(namespace, now);
+  const allWorkloads = workloads.flatMap(({ items }) => items);
+  const symptoms = [
     ...find.reportedProblems(health.data),
     ...find.diskProblems(usages, volumes.data?.items ?? [], fillingSince),
     ...find.certificateProblems(now, certificates.items),
-    ...find.jobProblems(
-      workloads.flatMap(({ items }) => items),
-      warnings.items,
-    ),
+    ...find.jobProblems(allWorkloads, warnings.items),
     ...find.claimProblems(claims.items, warnings.items),
     ...find.podProblems(now, pods.items, warnings.items),
   ];
+  const problems = byApplication(symptoms, pods.items, allWorkloads, routes);
   const checks = {
     nodes: [nodes],
     health: [health],
@@ -204,6 +222,7 @@ export function Overview({ namespace }: { namespace: string }): VNode {
     workloads,
     pods: [pods],
     volumes: [claims, volumes],
+    ingresses: routeSources,
   };
   return (
     <Page title="Overview" actions={<DeployLink namespace={namespace} />}>

@@ -8,6 +8,7 @@ import { Facts, ObjectLink, Section, Select, StateText } from "../components/bas
 import { Table } from "../components/table";
 import { formatBytes, formatCpu, join, labelPairs } from "../model/format";
 import {
+  claimsOf,
   condition,
   containerState,
   containerStatus,
@@ -15,7 +16,7 @@ import {
   podState,
   type State,
 } from "../model/state";
-import { claimsOf, nodeLink, usageOf } from "./pods";
+import { nodeLink, usageOf } from "./pods";
 
 function containerType({ spec }: Pod, container: Container): string | undefined {
   if (spec.initContainers?.includes(container))

@@ -25,13 +25,6 @@ export function nodeLink({ spec: { nodeName: name } }: Pod): VNode | null {
   return name ? <ObjectLink to={{ kind: "Node", name }} /> : null;
 }
 
-/** The names of its PersistentVolumeClaims. */
-export function claimsOf({ metadata, spec }: Pod): string[] {
-  return (spec.volumes ?? []).flatMap(({ name, ephemeral, persistentVolumeClaim }) =>
-    ephemeral ? `${metadata.name}-${name}` : (persistentVolumeClaim?.claimName ?? []),
-  );
-}
-
 /** In millicores and bytes. */
 export function usageOf({ containers = [] }: PodMetrics): { CPU: number; Memory: number } {
   const total = (name: string): number =>

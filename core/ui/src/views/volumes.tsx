@@ -11,10 +11,9 @@ import { Age, Badge, Meter, Notice, ObjectLink, Page, type Source } from "../com
 import { ObjectTable, stateColumn } from "../components/table";
 import { backupsByClaim, protectionOf, unlistedIn } from "../model/backups";
 import { count, formatBytes, join, parseQuantity } from "../model/format";
-import { isFinished, type State } from "../model/state";
+import { claimsOf, isFinished, type State } from "../model/state";
 import { referenceTo } from "../router";
 import { DeletedVolumes } from "./deleted-volumes";
-import { claimsOf } from "./pods";
 import { ReplicatedVolumes } from "./replicated-volumes";
 
 function claimState({ metadata, status }: Claim): State {
