@@ -432,6 +432,16 @@ static void serve_cluster_net(struct api_request *r)
         reply_bytes(r, 200, "application/json", buf_str(&text));
 }
 
+/* It has no values, and says no more than the manual. */
+static void serve_configuration_keys(struct api_request *r)
+{
+    const struct json *keys = r->api->configuration_rules->describe(&r->arena);
+    if (r->arena.failed)
+        fail_memory(r);
+    else
+        reply_tree(r, 200, keys);
+}
+
 static bool is_health_check(const struct api_request *r)
 {
     const struct str path = r->url.path;
@@ -465,6 +475,11 @@ static void dispatch_current(struct api_request *r)
         return;
     if (str_is(r->url.path, CLUSTER_NET_PATH) && user_in(&r->user, "system:authenticated")) {
         serve_cluster_net(r);
+        return;
+    }
+    if (str_is(r->url.path, "/configuration-keys") && r->api->configuration_rules &&
+        user_in(&r->user, "system:authenticated")) {
+        serve_configuration_keys(r);
         return;
     }
     int rc = auth_authorize(r, dispatch_current);

@@ -39,6 +39,9 @@ struct configuration_rules {
     /* -E_INVALID if that change would leave this Node (NULL: any) unable to run pods. */
     int (*check_capacity)(struct arena *a, const struct json *before, const struct json *after,
                           const struct json *node, const struct json *status, struct err *err);
+    /* The keys that a layer may have, for forms: [{key, type, description, default, choices,
+     * clusterWide, secret, parts: [{key, description}]}]. Check the arena's `failed`. */
+    struct json *(*describe)(struct arena *a);
 };
 
 #endif

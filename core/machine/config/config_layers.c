@@ -228,6 +228,56 @@ struct json *config_merge_effective(const struct config_merge *m)
     return list;
 }
 
+static const char *type_in_forms(enum config_type type)
+{
+    switch (type) {
+    case CONFIG_TEXT:
+    case CONFIG_IP:
+    case CONFIG_IP_PORT:
+        return "text";
+    case CONFIG_BOOL:
+        return "boolean";
+    case CONFIG_INTEGER:
+    case CONFIG_NUMBER:
+        return "number";
+    case CONFIG_BYTES:
+        return "size";
+    default:
+        return "yaml";
+    }
+}
+
+static struct json *describe_row(struct arena *a, struct json *list, const struct config_key *k)
+{
+    struct json *entry = json_append(a, list, json_new(a, JSON_OBJECT));
+    json_set_cstr(a, entry, "key", k->path);
+    json_set_cstr(a, entry, "description", k->description ?: "");
+    return entry;
+}
+
+struct json *config_leaves_describe(struct arena *a)
+{
+    struct json *list = json_new(a, JSON_ARRAY);
+    struct config_leaves leaves;
+    config_leaves_init(&leaves);
+    for (const struct config_leaf *l = leaves.at; l < leaves.at + leaves.count; l++) {
+        const struct config_key *k = l->key;
+        if (l->fixed)
+            continue;
+        struct json *entry = describe_row(a, list, k);
+        json_set_cstr(a, entry, "type", type_in_forms(k->type));
+        json_set_cstr(a, entry, "default", k->preset ?: default_in_words(a, k));
+        json_set_bool(a, entry, "clusterWide", l->cluster_wide);
+        json_set_bool(a, entry, "secret", l->hidden);
+        for (const char *const *choice = k->choices; choice && *choice; choice++)
+            json_append(a, json_array_at(a, entry, "choices"), json_new_cstr(a, *choice));
+        for (const struct config_key *part = k + 1; below(k, part); part++)
+            if (part->description)
+                describe_row(a, json_array_at(a, entry, "parts"), part);
+    }
+    return list;
+}
+
 void config_redact(struct json *tree)
 {
     struct config_leaves leaves;

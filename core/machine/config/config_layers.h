@@ -23,6 +23,8 @@ struct config_leaves {
     size_t count;
 };
 void config_leaves_init(struct config_leaves *leaves);
+/* As configuration_rules.describe. */
+struct json *config_leaves_describe(struct arena *a);
 /* Whether this row, or one that encloses it, is `fixed`. */
 bool config_key_is_fixed(const struct config_key *k);
 

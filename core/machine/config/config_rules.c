@@ -251,4 +251,5 @@ const struct configuration_rules config_rules = {
     .each_secret = each_secret,
     .predict = predict,
     .check_capacity = check_capacity,
+    .describe = config_leaves_describe,
 };

@@ -20,6 +20,7 @@ import hosts
 import model_steps
 import node_steps
 import notifier_steps
+import settings_steps
 import view_steps
 import workload_steps
 from page import Page
@@ -36,7 +37,7 @@ def all_commands_of_the_guide_have_run(shop: Shop, _: Page) -> None:
 STEPS: list[Callable[[Shop, Page], None]] = [
     *access_steps.STEPS, all_commands_of_the_guide_have_run,
     *editor_steps.STEPS, *workload_steps.STEPS, *model_steps.STEPS, *view_steps.STEPS, *daily_steps.STEPS, *first_steps.STEPS,
-    *backup_steps.QUICK_STEPS, *notifier_steps.STEPS, *(node_steps.STEPS if os.environ.get("EXHAUSTIVE") else [])]
+    *backup_steps.QUICK_STEPS, *notifier_steps.STEPS, *settings_steps.STEPS, *(node_steps.STEPS if os.environ.get("EXHAUSTIVE") else [])]
 
 
 def start(shop: Shop) -> None:

@@ -109,6 +109,8 @@ def axe_finds_nothing(shop: Shop, page: Page) -> None:
 
     for name, path in VIEWS.items():
         page.go(path)
+        if name == "settings":
+            page.fill("Filter keys", "network")
         check(name)
     page.go(DATABASE)
     page.click("Delete")

@@ -104,14 +104,11 @@ def problems_lead_to_their_remedies(_: Shop, page: Page) -> None:
     for kind, label, place in (("Backup", "Old backup", "#/backups"), ("Upgrade", "Upgrade failed", "#/upgrade"), ("Node", "DiskPressure", "/x/disk"),
                                ("Node", "Host feature missing", "/x/details"), ("Node", "Process failed", "/x/logs"), ("Pod", "ImagePullBackOff", "/x/details"),
                                ("Backup", "No claim selected", "/x/details"), ("Backup", "Repository damaged", "/x/details"),
-                               ("Node", "Pod network fails", "/x/details"), ("Node", "No recovery passphrase", "#/create/configuration")):
+                               ("Node", "Pod network fails", "/x/details"), ("Node", "No recovery passphrase", "#/settings")):
         link = evaluate(page, "model.remedyOf", {"label": label, "object": {"kind": kind, "name": "x"}})["href"]
         same((label, link[-len(place):]), (label, place))
     page.go(link[2:])
-    page.click("Dry run")
-    page.row("NodeConfiguration", "Valid")
-    page.click("Create")
-    page.loses("NodeConfiguration", at=".cm-content")
+    page.shows("Settings", at="h1")
 
 
 STEPS = [problems_lead_to_their_remedies,

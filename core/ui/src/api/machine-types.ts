@@ -6,7 +6,20 @@ interface Progress {
   message?: string;
 }
 
+/** The value that a node has for a configuration key. */
+export interface Setting {
+  key: string;
+  value: string;
+  source: string;
+}
+
+export interface Configuration
+  extends KubeObject<Progress & Record<"observedGeneration" | "updatedNodes" | "totalNodes", number>> {
+  spec: { nodeName?: string; nodeSelector?: Selector; priority?: number; config?: Record<string, unknown> };
+}
+
 export interface MachineStatus {
+  configuration: Progress & { effective?: Setting[] };
   version: string;
   appliance: boolean;
   bootTime: string;

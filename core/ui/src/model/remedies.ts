@@ -19,7 +19,7 @@ const RULES: [pattern: RegExp, text: string, place?: string][] = [
   [/^Node Overheating/, "See the hardware", "hardware"],
   [/^Node (Data|Existing) disk/, "See its storage", "storage"],
   [/^Node (\w+Pressure|No room)/, "See its pods", "details"],
-  [/^Node (No recovery|Setting|Clock)/, "Configure it", "#/create/configuration"],
+  [/^Node (No recovery|Setting|Clock)/, "Configure it", "#/settings"],
   [/^Node Configuration/, "See the configurations", "#/object/machine.keelson.dev/NodeConfiguration"],
   [/^Node NotReady/, "See its events", "details"],
   [/^Node (Host feature|Pod network)/, "See its conditions", "details"],

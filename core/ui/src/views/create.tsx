@@ -1,33 +1,19 @@
 // Creates objects from typed, pasted or uploaded YAML.
 import "./shell"; // see components/lazy.tsx
 import type { VNode } from "preact";
-import { useLayoutEffect, useRef } from "preact/hooks";
+import { useRef } from "preact/hooks";
 import { token } from "../api/client";
 import { createAll, type Outcome } from "../api/create";
 import { useTask } from "../api/hooks";
-import { MACHINE } from "../api/resources";
 import { Failure, ObjectLink, Page } from "../components/basics";
 import { stateColumn, Table } from "../components/table";
 import { YamlEditor } from "../components/yaml-editor";
 import { parseManifests } from "../model/document";
 import { formatBytes, join } from "../model/format";
-import { route } from "../router";
 import { Store, useStore } from "../store";
 
 const MAX_FILE_BYTES = 16 << 20;
 const ENCODING_BY_BOM: Record<string, string> = { "255,254": "utf-16le", "254,255": "utf-16be" };
-/** The first text at create/configuration. */
-const CONFIGURATION = `apiVersion: ${MACHINE}
-kind: NodeConfiguration
-metadata:
-  generateName: settings-
-spec:
-  # Keys of keelson.yaml. They apply to all nodes, unless you add nodeName here.
-  # For example:
-  #   encryption: {recovery_passphrase: PASSPHRASE}
-  #   network: {ntp: [SERVER]}   (a Linux host uses its own time service)
-  config: {}
-`;
 
 // These survive a look at another page.
 const draft = new Store("");
@@ -87,12 +73,6 @@ export default function Create({ namespace: selected }: { namespace: string }): 
   const [text, rows] = [useStore(draft), useStore(outcomes)];
   const picker = useRef<HTMLInputElement>(null);
   const task = useTask();
-  useLayoutEffect(() => {
-    if (route.value[1] === "configuration" && !draft.value) draft.set(CONFIGURATION);
-    return () => {
-      if (draft.value === CONFIGURATION) draft.set("");
-    };
-  }, []);
   return (
     <Page
       title="Create"

@@ -105,19 +105,36 @@ function DeployForm({ namespace }: { namespace: string }): VNode {
     );
   return (
     <form class="card stack form" onSubmit={submit}>
-      <TextField key="image" label="Image" required placeholder="registry.example/shop/web:1.2" {...field("image")} />
+      <TextField
+        key="image"
+        label="Image"
+        required
+        placeholder="registry.example/shop/web:1.2"
+        {...field("image")}
+      />
       <TextField key="name" label="Name" placeholder={name || "From the image"} {...field("name")} />
       {mayCreate(api.services) && (
-        <TextField key="port" label="Port that it listens on (optional)" pattern="\d{1,5}" {...field("port")} />
+        <TextField
+          key="port"
+          label="Port that it listens on (optional)"
+          pattern="\d{1,5}"
+          {...field("port")}
+        />
       )}
       {typed.port && mayCreate(api.ingresses) && (
-        <TextField key="host" label="Host name for HTTP (optional)" placeholder="shop.example.com" {...field("host")} />
+        <TextField
+          key="host"
+          label="Host name for HTTP (optional)"
+          placeholder="shop.example.com"
+          {...field("host")}
+        />
       )}
       {typed.port && typed.host && (
         <p class="muted">Point this name at a node's address in your DNS. Whoever reaches it can connect.</p>
       )}
       {mayCreate(api.claims) && (
-        <TextField key="path"
+        <TextField
+          key="path"
           label="Folder to keep on a volume (optional)"
           placeholder="/data"
           pattern="/.*"

@@ -86,6 +86,13 @@ const GROUPS: Record<string, Entry[]> = {
       needs: lists(api.notifiers),
     },
     {
+      path: "settings",
+      title: "Settings",
+      view: lazy(() => import("./settings")),
+      kinds: /^NodeConfiguration$/,
+      needs: lists(api.configurations),
+    },
+    {
       path: "upgrade",
       title: "Upgrade",
       view: lazy(() => import("./upgrade-start")),
