@@ -130,7 +130,7 @@ def a_failed_workload_arrives_only_with_the_switch(_: Control) -> None:
     def names(recorder: Recorder) -> set[str]:
         return {alert["name"] for request in recorder.requests for alert in json.loads(request.body)["alerts"]}
     until(lambda: names(of_workloads), lambda found: found >= {"bad", "web"}, seconds=300)
-    expect("the Deployment default/web has 0 of 1 pods ready" in (said := of_workloads.requests[-1].body.decode()), said)
+    expect("the Deployment default/web has 0 of 1 pods ready" in (said := of_workloads.requests[-1].body), said)
     expect("web" not in names(receiver), names(receiver))
 
 

@@ -50,7 +50,7 @@ def a_viewer_of_one_namespace_sees_it_and_may_not_act(shop: Shop, page: Page) ->
         page.settle()
         page.loses("", at=".notice")
     retry(lambda: same(page.offers("Logs", "Terminal", "Delete"), ["Logs"]))
-    retry(lambda: same(page.texts(".pages a"), ["Overview", "Search", "Workloads", "Pods", "Network", "Volumes", "ConfigMaps", "Events", "Resources"]))
+    retry(lambda: same(page.texts(".pages a"), ["Overview", "Search", "Workloads", "Pods", "Network", "Volumes", "ConfigMaps", "Events", "Usage", "Resources"]))
     page.go(DATABASE + "/terminal")
     page.click("Connect")
     page.shows("forbidden", "pods/exec", at="output")

@@ -160,7 +160,7 @@ def who_may_list_backups_cannot_download_schedule_or_restore(shop: Shop, page: P
     page.go("backups")
     page.shows(at="[aria-label=files] tbody tr")
     same(page.offers("Download", "Take a backup", "Restore", "S3 settings", "Volume settings"), [])
-    backup = next(one for one in shop.api().get("backups.machine.keelson.dev")["items"] if one.get("status", {}).get("files"))
+    backup = next(one for one in shop.get("backups.machine.keelson.dev")["items"] if one.get("status", {}).get("files"))
     page.go(f"backups/restore/{backup['metadata']['name']}/{backup['status']['files'][0]['name']}")
     page.click("Check")
     page.shows("forbidden", "backups/content", at="[role=alert]")

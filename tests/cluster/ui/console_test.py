@@ -52,6 +52,7 @@ def without_errors(step: Callable[[Shop, Page], None], shop: Shop) -> None:
 
 
 def main(all_steps: list[Callable[[Shop, Page], None]]) -> int:
+    first_steps.axe()  # may have to be downloaded
     hosts.enter_namespace()
     chosen = [s for s in all_steps if any(word in f"{s.__module__}.{s.__name__}" for word in sys.argv[1:] or [""])]
     steps = [(s.__name__.replace("_", " "), functools.partial(without_errors, s)) for s in chosen]

@@ -12,7 +12,7 @@ def every_key_that_can_change_has_a_field_and_its_help(shop: Shop, page: Page) -
     page.go("settings")
     page.shows("network", at="summary")
     shown = page.run("return [...document.querySelectorAll('.setting')].map(e => [e.querySelector('code').textContent, e.lastChild.textContent])")
-    fixed = ("name", "ca", "join", "restore", "install", "cluster", "encryption.tpm", "store.etcd", "network.cni")
+    fixed = ("name", "ca", "join", "restore", "install", "cluster", "boot_partition.imported", "encryption.tpm", "store.etcd", "network.cni")
 
     def is_within(key: str, parent: str) -> bool:
         return key == parent or key.startswith((parent + ".", parent + "["))

@@ -6,7 +6,7 @@ from typing import Any
 from control import expect
 from page import Page
 from pods import same
-from shop import VIEWS, Shop
+from shop import DATABASE, VIEWS, WEB, Shop
 from waiting import retry
 
 PROBLEM = "[aria-label=problems] tr"
@@ -189,7 +189,26 @@ def pods_events_volumes_and_costs_are_shown(shop: Shop, page: Page) -> None:
     page.shows("Memory", "peak", at=".chart")
 
 
+def the_cluster_workloads_and_pods_have_graphs(shop: Shop, page: Page) -> None:
+    def has_traffic() -> None:
+        shop.k("exec", "db-0", "--", "wget", "-qO", "/dev/null", "http://web/")
+        expect(re.search(r"peak [1-9]", text := page.shows("Network received", at=".chart")), text)
+
+    page.go("object/apps/StatefulSet/shop/db")
+    page.click("Usage")
+    retry(has_traffic, seconds=240, pause=2)
+    for path in (DATABASE + "/usage", WEB + "/usage", "usage"):
+        page.go(path)
+        for period in ("Last 24 hours", "Last hour"):
+            page.choose("Period", period)
+            for title in ("CPU", "Memory", "Network received", "Network sent"):
+                page.shows(title, "peak", at=".chart:has(canvas)")
+            page.shows("Restarts", "in all", at=".chart:has(canvas)")
+    page.picture("usage")
+
+
 STEPS = [the_first_view_loads_only_what_it_shows, each_broken_application_has_one_row_with_its_root_cause,
          the_overview_says_what_is_wrong_since_when_and_why, the_broken_link_of_each_route_is_marked, a_long_list_is_paged_filtered_sorted_and_live,
          details_show_secret_values_on_request_and_only_own_events, the_log_of_a_pod_that_is_initializing_is_that_of_its_init_container,
-         every_view_loads_and_fits_a_phone, a_node_shows_graphs_hardware_and_its_log, pods_events_volumes_and_costs_are_shown]
+         every_view_loads_and_fits_a_phone, a_node_shows_graphs_hardware_and_its_log, pods_events_volumes_and_costs_are_shown,
+         the_cluster_workloads_and_pods_have_graphs]

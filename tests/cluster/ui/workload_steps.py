@@ -69,6 +69,22 @@ def a_log_is_followed_and_downloaded(shop: Shop, page: Page) -> None:
     same(shop.downloaded("Download", "db-0-db.log"), shop.k("logs", "db-0"))
 
 
+def a_log_has_optional_timestamps_and_colors(shop: Shop, page: Page) -> None:
+    line = r"\033[1;32mgood\033[0m \033[48;5;31;38;5;9mbad\033[39m\033[K plain \033[38;2;1;31;0mtrue\033[m"
+    shop.k("exec", "db-0", "--", "sh", "-c", f"printf '{line}\\n' >>/proc/1/fd/1")
+    for path, prefix in ((DATABASE, ""), ("object/apps/StatefulSet/shop/db", r"\[db-0\] ")):
+        page.go(path + "/logs")
+        page.fill("Filter lines", "good bad")
+        retry(lambda: same([page.texts("pre .color2.bold"), page.texts("pre span")], [["good"], ["good", "bad"]]))
+        page.field("Timestamps").click()
+        retry(lambda: expect(re.fullmatch(rf"\d{{4}}-\S+ {prefix}good bad plain true", text := page.texts("pre")[0]), text))
+        page.picture("log-colors")
+        page.field("Colors").click()
+        page.field("Timestamps").click()
+        retry(lambda: expect(re.fullmatch(f"{prefix}good bad plain true", text := page.texts("pre")[0]) and not page.texts("pre span"), text))
+        page.field("Colors").click()
+
+
 def the_terminal_runs_a_shell(_: Shop, page: Page) -> None:
     page.go(DATABASE + "/terminal")
     page.shows("Not connected", at="output")
@@ -112,4 +128,4 @@ def a_revoked_login_closes_its_terminal(shop: Shop, page: Page) -> None:
 
 
 STEPS = [a_workload_is_scaled_by_keyboard_alone, a_restart_replaces_the_pods, a_rollout_is_paused_and_resumed,
-         a_log_is_followed_and_downloaded, the_terminal_runs_a_shell, a_revoked_login_closes_its_terminal]
+         a_log_is_followed_and_downloaded, a_log_has_optional_timestamps_and_colors, the_terminal_runs_a_shell, a_revoked_login_closes_its_terminal]

@@ -169,7 +169,7 @@ static const struct json *controller_of(const struct json *object)
 }
 
 /* "shop:Deployment:web" */
-static struct str workload_of(struct object_scan *s, const struct json *pod, struct str ns)
+struct str costs_workload_of(struct object_scan *s, const struct json *pod, struct str ns)
 {
     const struct json *owner = controller_of(pod), *above = NULL;
     struct str kind = json_path_str(owner, "kind");
@@ -203,7 +203,7 @@ static struct cost_row *row_of(struct costs *c, struct cost_view *view, const st
         return &view->shared;
     switch (view->by) {
     case COST_BY_WORKLOAD:
-        return costs_row(c, view, workload_of(&c->object_scan, pod, ns));
+        return costs_row(c, view, costs_workload_of(&c->object_scan, pod, ns));
     case COST_BY_NODE:
         return costs_row(c, view, json_path_str(pod, "spec.nodeName"));
     case COST_BY_LABEL:

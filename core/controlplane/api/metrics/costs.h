@@ -120,6 +120,9 @@ void costs_done(struct costs *c);
 struct cost_row *costs_row(struct costs *c, struct cost_view *view, struct str name);
 /* A zeroed value under a key of one of the maps. NULL: the scan has failed. */
 void *costs_add(struct costs *c, struct map *m, struct str key, size_t size_bytes);
+/* "NAMESPACE:KIND:NAME" of a pod's topmost controller, or of itself. In the scan's scratch arena.
+ */
+struct str costs_workload_of(struct object_scan *s, const struct json *pod, struct str ns);
 /* Cores, GiB and GPUs of a ResourceList. */
 void costs_amounts(const struct json *list, double ret[COST_OF_NODES]);
 

@@ -21,6 +21,7 @@ enum {
 struct usage {
     struct api *api;
     struct usage_history *history;
+    struct usage_recent recent;
     struct usage_sample *latest;
     struct api_request *sampling;
     size_t repeats; /* minutes for which `latest` still stands */
@@ -68,7 +69,8 @@ static void on_sample(void *ctx, struct usage_sample *sample)
 
 static void start_sample(struct usage *u)
 {
-    if (u->api->front && !(u->sampling = usage_sample_take(u->api, u->latest, on_sample, u)))
+    if (u->api->front &&
+        !(u->sampling = usage_sample_take(u->api, u->latest, &u->recent, on_sample, u)))
         on_sample(u, NULL);
 }
 
@@ -168,6 +170,7 @@ void usage_free(struct api *api)
     loop_timer_cancel(api->loop, &u->extra);
     usage_history_free(u->history);
     usage_sample_free(u->latest);
+    usage_recent_done(&u->recent);
     mem_free(u);
     api->usage = NULL;
 }
@@ -190,6 +193,11 @@ const struct usage_sample *usage_latest(struct api_request *r)
                      "kubelet port",
                      u->latest->queried_nodes - u->latest->measured_nodes, r->api->node_name);
     return u->latest;
+}
+
+const struct usage_recent *usage_recent_of(const struct api *api)
+{
+    return api->usage ? &api->usage->recent : NULL;
 }
 
 static void on_read(void *ctx, const struct usage_result *result, const struct err *err)

@@ -1,12 +1,13 @@
 /*
  * Usage history of nodes and namespaces. Each API server samples the whole cluster for itself into
- * local files, so nothing is replicated and no leader is involved. Only the last samples are in
- * memory.
+ * local files, so nothing is replicated and no leader is involved. Only the last samples, and the
+ * last day of pods and workloads, are in memory.
  *
  *   usage.c              when to sample
  *   usage_sample.h       one measurement
  *   usage_resources.c    NodeUsage and NamespaceUsage
  *   controlplane/api/usage/history.h  storage and queries
+ *   controlplane/api/usage/recent.h   pods and workloads
  */
 #ifndef API_METRICS_USAGE_H
 #define API_METRICS_USAGE_H
@@ -26,6 +27,9 @@ void usage_free(struct api *api); /* after the requests have ended */
 
 /* The last sample, valid for this turn of the loop; or NULL. Adds warnings to the request. */
 const struct usage_sample *usage_latest(struct api_request *r);
+
+/* NULL while history is off. */
+const struct usage_recent *usage_recent_of(const struct api *api);
 
 /* A scan that waits for history. */
 struct usage_request {

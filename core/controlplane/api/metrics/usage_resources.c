@@ -3,6 +3,7 @@
 #include "controlplane/api/metrics/usage_sample.h"
 #include "controlplane/api/object.h"
 #include "controlplane/api/reply.h"
+#include "controlplane/api/server.h"
 #include "controlplane/api/status.h"
 #include "lib/codec/selector.h"
 #include "lib/codec/time.h"
@@ -14,7 +15,10 @@ struct response {
     struct selector labels;
     struct selector_fields fields;
     struct usage_request history;
-    struct json *object; /* of a get */
+    bool recent, whole_day; /* the query has a subject; its window is 24h */
+    struct str subject;     /* "NAMESPACE:KIND:NAME"; empty: each namespace as a whole */
+    int64_t now_s;          /* the same for all items, so that their steps match */
+    struct json *object;    /* of a get */
     struct buf out;
     size_t items;
 };
@@ -63,6 +67,23 @@ static void set_current(struct response *p, struct arena *a, struct json *o,
     }
 }
 
+static void set_recent(struct response *p, struct arena *a, struct json *o,
+                       const struct json *namespace)
+{
+    const struct usage_recent *recent = usage_recent_of(p->scan.request->api);
+    const struct str key =
+        usage_recent_key(&p->scan.scratch, json_path_str(namespace, "metadata.uid"), p->subject);
+    struct json *history =
+        recent ? usage_recent_history(recent, a, key, p->whole_day, p->now_s) : NULL;
+    if (history)
+        json_set(a, o, "history", history);
+    if (recent && recent->limited)
+        request_warn(p->scan.request,
+                     "some pods have no history: it has room for %d pods and workloads, and for %d "
+                     "of one namespace",
+                     RECENT_SERIES_MAX, RECENT_SERIES_PER_NAMESPACE);
+}
+
 static struct json *usage_of(struct response *p, struct arena *a, const struct json *subject)
 {
     static const char *const copied[] = {"metadata.name", "metadata.creationTimestamp",
@@ -81,6 +102,8 @@ static struct json *usage_of(struct response *p, struct arena *a, const struct j
         set_time(a, o, "timestamp", current->time_s);
         set_current(p, a, o, current);
     }
+    if (p->recent)
+        set_recent(p, a, o, subject);
     return o;
 }
 
@@ -128,7 +151,7 @@ static void get(struct object_scan *s)
     }
     p->object = usage_of(p, &r->arena, subject);
     q->scope = p->scope;
-    if (window.n)
+    if (window.n && !p->recent)
         usage_request_start(&p->history, window);
     else
         object_scan_then(s, send_object);
@@ -158,7 +181,7 @@ static void send_list(struct object_scan *s)
 static int read_list_options(struct response *p, struct err *err)
 {
     struct api_request *r = p->scan.request;
-    if (url_param(&r->url, "window").n)
+    if (url_param(&r->url, "window").n && !p->recent)
         return err_set(err, E_BAD_REQUEST,
                        "a list has no history: use window with the name of one object");
     int rc = selector_parse(&r->arena, url_param(&r->url, "labelSelector"), &p->labels, err);
@@ -200,9 +223,33 @@ static void release(struct object_scan *s)
     buf_done(&p->out);
 }
 
+static int read_subject(struct response *p, struct err *err)
+{
+    struct api_request *r = p->scan.request;
+    const struct str window = url_param(&r->url, "window");
+    struct str name = url_param(&r->url, "subject"), kind;
+    p->recent = name.n > 0;
+    p->whole_day = str_is(window, "24h");
+    p->now_s = api_now_us(r->api) / 1000000;
+    if (!p->recent)
+        return 0;
+    if (p->scope != USAGE_NAMESPACE || !(p->whole_day || str_is(window, "1h")))
+        return err_set(err, E_BAD_REQUEST, "subject needs namespaceusages, and window=1h or 24h");
+    if (str_is(name, "Namespace"))
+        return 0;
+    if (!r->url.ns.n || !str_split(&name, '/', &kind) || !name.n)
+        return err_set(err, E_BAD_REQUEST,
+                       "subject must be Namespace, or within one namespace KIND/NAME, such as "
+                       "Deployment/web");
+    p->subject =
+        arena_join(&r->arena, (struct str[]){r->url.ns, STR(":"), kind, STR(":"), name}, 5);
+    return 0;
+}
+
 void serve_usage(struct api_request *r)
 {
     struct response *p = (struct response *)object_scan_new(r, sizeof *p);
+    struct err err = {0};
     if (!p)
         return;
     p->scope = schema_resource_namespaced(r->resource) ? USAGE_NAMESPACE : USAGE_NODE;
@@ -210,5 +257,10 @@ void serve_usage(struct api_request *r)
     p->history = (struct usage_request){.scan = &p->scan, .take = take_history};
     p->scan.done = release;
     buf_init(&p->out, LIMIT_REQUEST_ARENA);
-    object_scan_then(&p->scan, cstr_eq(r->url.verb, "get") ? get : list);
+    if (read_subject(p, &err) < 0)
+        fail_bad_request(r, "%s", err.text);
+    else if (r->arena.failed)
+        fail_memory(r);
+    else
+        object_scan_then(&p->scan, cstr_eq(r->url.verb, "get") ? get : list);
 }

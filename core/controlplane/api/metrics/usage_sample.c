@@ -18,11 +18,17 @@ struct sampling {
     struct map namespaces; /* name -> struct namespace_entry */
     struct map reported;   /* "NODE/NAMESPACE/CLAIM" -> struct usage_volume */
     struct map listed;     /* "/NAMESPACE/CLAIM" of the volumes in the sample */
+    struct map traffic;    /* "NODE/NAMESPACE/POD" -> struct traffic */
+    struct usage_recent *recent;
     const struct usage_sample *previous;
     struct usage_sample *sample;
     bool complete;
     usage_sample_fn *done;
     void *ctx;
+};
+
+struct traffic {
+    int64_t received_bytes, sent_bytes;
 };
 
 struct namespace_entry {
@@ -59,9 +65,9 @@ static void take_namespace(struct object_scan *scan, const struct json *object)
     ns->current = current_new(s, usage_key(&scan->scratch, USAGE_NAMESPACE, name, ns->uid));
 }
 
-static struct str volume_key(struct sampling *s, struct str node, struct str ns, struct str claim)
+static struct str report_key(struct sampling *s, struct str node, struct str ns, struct str name)
 {
-    const struct str parts[] = {node, STR("/"), ns, STR("/"), claim};
+    const struct str parts[] = {node, STR("/"), ns, STR("/"), name};
     return arena_join(&s->costs.object_scan.scratch, parts, sizeof parts / sizeof parts[0]);
 }
 
@@ -96,9 +102,16 @@ static void on_report(struct costs *c, const struct cost_node *n, const struct j
     struct sampling *s = (struct sampling *)c;
     if (json_get(list, "machine"))
         take_machine(s, n->name, json_get(list, "machine"));
+    for (const struct json *j = json_first(json_path(list, "machine.pods")); j; j = j->next) {
+        const struct str key =
+            report_key(s, n->name, json_path_str(j, "namespace"), json_path_str(j, "name"));
+        struct traffic *t = costs_add(c, &s->traffic, key, sizeof *t);
+        if (t)
+            *t = (struct traffic){amount(j, "receivedBytes"), amount(j, "sentBytes")};
+    }
     for (const struct json *j = json_first(json_get(list, "volumes")); j; j = j->next) {
         const struct str key =
-            volume_key(s, n->name, json_path_str(j, "namespace"), json_path_str(j, "name"));
+            report_key(s, n->name, json_path_str(j, "namespace"), json_path_str(j, "name"));
         struct usage_volume *v = costs_add(c, &s->reported, key, sizeof *v);
         if (v)
             *v = (struct usage_volume){.time_s = s->sample->time_s,
@@ -111,7 +124,7 @@ static void on_report(struct costs *c, const struct cost_node *n, const struct j
 static void list_volume(struct sampling *s, struct str ns, struct str claim,
                         const struct usage_volume *values, struct usage_current *current)
 {
-    const struct str key = volume_key(s, STR(""), ns, claim);
+    const struct str key = report_key(s, STR(""), ns, claim);
     if (map_has(&s->listed, key))
         return;
     struct usage_volume *v = arena_alloc(&s->sample->arena, sizeof *v);
@@ -131,10 +144,41 @@ static void list_volumes(struct sampling *s, struct str node, const struct json 
     for (const struct json *j = json_first(json_path(pod, "spec.volumes")); j; j = j->next) {
         const struct str claim = storage_claim_name(&s->costs.object_scan.scratch, pod, j);
         const struct usage_volume *reported =
-            claim.n ? map_get(&s->reported, volume_key(s, node, ns, claim)) : NULL;
+            claim.n ? map_get(&s->reported, report_key(s, node, ns, claim)) : NULL;
         if (reported)
             list_volume(s, ns, claim, reported, current);
     }
+}
+
+struct str usage_recent_key(struct arena *a, struct str namespace_uid, struct str subject)
+{
+    return arena_join(a, (struct str[]){namespace_uid, STR("/"), subject}, 3);
+}
+
+/* `use` has the pod's CPU and memory. The traffic of a hostNetwork pod is the whole node's. */
+static void add_recent(struct sampling *s, const struct cost_node *n, const struct json *pod,
+                       struct str namespace_uid, struct recent_pod use)
+{
+    static const char *const lists[] = {"status.containerStatuses", "status.initContainerStatuses"};
+    struct object_scan *scan = &s->costs.object_scan;
+    struct arena *a = &scan->scratch;
+    const struct str ns = json_path_str(pod, "metadata.namespace");
+    const struct str name = json_path_str(pod, "metadata.name");
+    const struct traffic *traffic = map_get(&s->traffic, report_key(s, n->name, ns, name));
+    use.namespace_key = usage_recent_key(a, namespace_uid, STR(""));
+    use.workload_key = usage_recent_key(a, namespace_uid, costs_workload_of(scan, pod, ns));
+    use.key = usage_recent_key(a, namespace_uid,
+                               arena_join(a, (struct str[]){ns, STR(":Pod:"), name}, 3));
+    use.uid = json_path_str(pod, "metadata.uid");
+    use.measured = n->measured;
+    if (traffic && !json_path_bool(pod, "spec.hostNetwork", false)) {
+        use.received_bytes = traffic->received_bytes;
+        use.sent_bytes = traffic->sent_bytes;
+    }
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
+        for (const struct json *k = json_first(json_path(pod, lists[i])); k; k = k->next)
+            use.restarts += amount(k, "restartCount"); /* an int32 */
+    scan->failed |= a->failed || usage_recent_add(s->recent, &use) < 0;
 }
 
 static void on_pod(struct costs *c, const struct cost_node *n, const struct json *pod)
@@ -147,15 +191,19 @@ static void on_pod(struct costs *c, const struct cost_node *n, const struct json
     if (!ns)
         return;
     double *of = ns->current->of;
+    struct recent_pod own = {0};
     of[USAGE_PODS]++;
     ns->current->unmeasured_pods += !n->measured;
     of[USAGE_MEASURED] = of[USAGE_PODS] > (double)ns->current->unmeasured_pods;
     for (size_t i = 0; n->measured && i < sizeof lists / sizeof lists[0]; i++)
         for (const struct json *k = json_first(json_path(pod, lists[i])); k; k = k->next) {
             const double *use = costs_usage_of(c, pod, k);
-            of[USAGE_CPU_MILLICORES] += use ? use[COST_CPU] * 1000 : 0;
-            of[USAGE_MEMORY_BYTES] += use ? use[COST_MEMORY] * COST_GIB : 0;
+            own.cpu_millicores += use ? use[COST_CPU] * 1000 : 0;
+            own.memory_bytes += use ? use[COST_MEMORY] * COST_GIB : 0;
         }
+    of[USAGE_CPU_MILLICORES] += own.cpu_millicores;
+    of[USAGE_MEMORY_BYTES] += own.memory_bytes;
+    add_recent(s, n, pod, ns->uid, own);
     list_volumes(s, n->name, pod, ns->current);
 }
 
@@ -212,6 +260,7 @@ static void on_measured(struct object_scan *scan)
         map_done(&s->sample->current, NULL);
         map_init(&s->sample->current);
     }
+    usage_recent_begin(s->recent, api_now_us(scan->request->api) / 1000000);
     object_scan_then(scan, s->sample->measured_nodes ? costs_allocate : end);
 }
 
@@ -254,6 +303,7 @@ static void write_rows(struct object_scan *scan)
     }
     s->sample->excess_rows = usage_rows_write(&s->sample->rows, &table);
     usage_table_done(&table);
+    usage_recent_end(s->recent);
     object_scan_then(scan, end);
 }
 
@@ -264,6 +314,7 @@ static void release(struct object_scan *scan)
     map_done(&s->namespaces, NULL);
     map_done(&s->reported, NULL);
     map_done(&s->listed, NULL);
+    map_done(&s->traffic, NULL);
     if (!s->complete)
         usage_sample_free(s->sample);
     if (s->complete || scan->request->status) /* else it was cancelled */
@@ -276,7 +327,7 @@ static void count(struct object_scan *scan)
 }
 
 struct api_request *usage_sample_take(struct api *api, const struct usage_sample *previous,
-                                      usage_sample_fn *done, void *ctx)
+                                      struct usage_recent *recent, usage_sample_fn *done, void *ctx)
 {
     static const struct cost_observer observer = {usage_node_can_report, on_report, on_pod};
     struct usage_sample *sample = mem_zalloc(sizeof *sample);
@@ -293,6 +344,7 @@ struct api_request *usage_sample_take(struct api *api, const struct usage_sample
     sample->time_s = api_now_us(api) / 1000000;
     s->sample = sample;
     s->previous = previous;
+    s->recent = recent;
     s->done = done;
     s->ctx = ctx;
     s->by_node.by = COST_BY_NODE;

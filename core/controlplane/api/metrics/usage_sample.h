@@ -6,6 +6,7 @@
 #define API_METRICS_USAGE_SAMPLE_H
 
 #include "controlplane/api/request.h"
+#include "controlplane/api/usage/recent.h"
 #include "controlplane/api/usage/table.h"
 
 struct usage_volume {
@@ -38,9 +39,12 @@ struct usage_sample {
 typedef void usage_sample_fn(void *ctx, struct usage_sample *sample);
 
 /* done runs once, from the loop, unless api_request_cancel ends the request. previous (or NULL)
- * must live until then. Returns NULL if out of memory. */
+ * and recent, to which it adds a round, must live until then. Returns NULL if out of memory. */
 struct api_request *usage_sample_take(struct api *api, const struct usage_sample *previous,
-                                      usage_sample_fn *done, void *ctx);
+                                      struct usage_recent *recent, usage_sample_fn *done,
+                                      void *ctx);
+/* The key in recent.h of a subject of costs_workload_of, or with an empty one of the namespace. */
+struct str usage_recent_key(struct arena *a, struct str namespace_uid, struct str subject);
 void usage_sample_free(struct usage_sample *sample); /* accepts NULL */
 /* Whether a Node is Ready, and a kubelet has published its port. */
 bool usage_node_can_report(const struct json *node);

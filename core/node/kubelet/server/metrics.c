@@ -43,6 +43,24 @@ static struct str param(struct request *q, const char *name)
     return url_query_get(&q->query, name);
 }
 
+/* A link has the columns of /proc/net/dev. */
+static void put_traffic(struct snapshot *s, struct json *machine)
+{
+    enum { RECEIVED_BYTES = 0, SENT_BYTES = 8 };
+    struct arena *a = &s->a;
+    for (const struct snapshot_row *r = s->rows; r; r = r->next) {
+        const struct json *link = json_path(r->counters, "links.eth0");
+        if (!r->pod || r->container || !link)
+            continue;
+        struct json *o =
+            json_append(a, json_array_at(a, machine, "pods"), json_new(a, JSON_OBJECT));
+        json_set_cstr(a, o, "namespace", r->pod->namespace);
+        json_set_cstr(a, o, "name", r->pod->name);
+        json_set_i64(a, o, "receivedBytes", json_i64(json_at(link, RECEIVED_BYTES), 0));
+        json_set_i64(a, o, "sentBytes", json_i64(json_at(link, SENT_BYTES), 0));
+    }
+}
+
 /* More members of a list, for the API server's usage history
  * (controlplane/api/metrics/usage_sample.h). */
 static void write_machine(struct snapshot *s, struct buf *out)
@@ -56,6 +74,7 @@ static void write_machine(struct snapshot *s, struct buf *out)
     json_set_i64(a, machine, "memoryBytes", s->machine.working_set_bytes);
     json_set_i64(a, machine, "diskBytes", u->disk_bytes - u->disk_available_bytes);
     json_set_i64(a, machine, "diskCapacityBytes", u->disk_bytes);
+    put_traffic(s, machine);
     for (const struct snapshot_claim *c = s->claims; c && !a->failed; c = c->next) {
         if (!c->known || !c->name[0])
             continue;

@@ -188,7 +188,13 @@ export interface ClientCertificate extends KubeObject {
   spec: { user: string; issueTime: string; expirationTime: string };
 }
 
-export type Metric = "cpuMillicores" | "memoryBytes" | "diskBytes";
+export type Metric =
+  | "cpuMillicores"
+  | "memoryBytes"
+  | "diskBytes"
+  | "receivedBytesPerSecond"
+  | "sentBytesPerSecond"
+  | "restarts";
 
 /** A NodeUsage or a NamespaceUsage. */
 export interface Usage extends KubeObject {

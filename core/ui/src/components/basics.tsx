@@ -194,7 +194,8 @@ export function Facts({ facts }: { facts: Record<string, ComponentChildren> }): 
 
 export function chips(texts: string[]): VNode[] {
   return [...new Set(texts)].map((text) => (
-    <code key={text} class="chip">
+    // A long one scrolls, also by keyboard.
+    <code key={text} class="chip" tabIndex={text.length > 80 ? 0 : undefined}>
       {text}
     </code>
   ));

@@ -8,9 +8,18 @@ import { formatBytes, formatCpu } from "../model/format";
 const HEIGHT = 160;
 const POWERS_OF_TWO = Array.from({ length: 52 }, (_, power) => 2 ** power);
 
+const WHOLE_STEPS = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 10_000];
+/** least: the lowest top of the scale. */
+const UNITS = {
+  bytes: { format: formatBytes, least: 1 << 20, steps: POWERS_OF_TWO },
+  "bytes/s": { format: (value: number) => `${formatBytes(value)}/s`, least: 1 << 10, steps: POWERS_OF_TWO },
+  millicores: { format: formatCpu, least: 10, steps: undefined },
+  count: { format: (value: number) => String(value), least: 2, steps: WHOLE_STEPS },
+};
+
 export interface ChartProps {
   title: string;
-  unit: "bytes" | "millicores";
+  unit: keyof typeof UNITS;
   /** The top of the scale, if there is one. */
   capacity?: number;
   /** Unix time in seconds. */
@@ -47,7 +56,7 @@ export default function Chart({ title, unit, capacity, times, values }: ChartPro
   const box = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot>();
   const [pointed, setPointed] = useState(-1);
-  const format = unit === "bytes" ? formatBytes : formatCpu;
+  const { format, least, steps } = UNITS[unit];
 
   useLayoutEffect(() => {
     const element = box.current as HTMLElement;
@@ -65,19 +74,16 @@ export default function Chart({ title, unit, capacity, times, values }: ChartPro
         cursor: { y: false, drag: { x: false }, points: { show: false } },
         scales: {
           y: {
-            range: (_, _min, max) => [
-              0,
-              capacity ? Math.max(capacity, max) : Math.max(unit === "bytes" ? 1 << 20 : 10, max * 1.15),
-            ],
+            range: (_, _min, max) => [0, capacity ? Math.max(capacity, max) : Math.max(least, max * 1.15)],
           },
         },
         axes: [
           { ...axis, size: 24, space: 60, values: timeLabels },
           {
             ...axis,
-            size: 62,
+            size: 70,
             values: (_, splits) => splits.map(format),
-            ...(unit === "bytes" && { incrs: POWERS_OF_TWO }),
+            ...(steps && { incrs: steps }),
           },
         ],
         series: [
@@ -104,14 +110,18 @@ export default function Chart({ title, unit, capacity, times, values }: ChartPro
       resizes.disconnect();
       chart.destroy();
     };
-  }, [unit, format, capacity]);
+  }, [format, least, steps, capacity]);
   useLayoutEffect(() => plot.current?.setData([times, values]), [times, values, capacity]);
 
   const measured = values.filter((value) => value !== null);
   const last = measured.at(-1);
   const [time, value] = [times[pointed], values[pointed]];
-  const summary =
-    last === undefined ? "Not measured" : `${format(last)}, peak ${format(Math.max(...measured))}`;
+  let summary = "Not measured";
+  if (last !== undefined)
+    summary =
+      unit === "count"
+        ? `${measured.reduce((a, b) => a + b)} in all`
+        : `${format(last)}, peak ${format(Math.max(...measured))}`;
   const moment =
     time && new Date(time * 1000).toLocaleString(undefined, { dateStyle: "short", timeStyle: "short" });
   return (

@@ -25,6 +25,7 @@ const EXTENSIONS = [
   }),
   keymap.of([...defaultKeymap, ...historyKeymap, ...searchKeymap, ...foldKeymap, indentWithTab]),
   EditorView.contentAttributes.of({
+    tabindex: "0",
     "aria-label": "YAML",
     "aria-description": "To leave, press Escape, then Tab.",
   }),

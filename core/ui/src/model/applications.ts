@@ -113,5 +113,6 @@ export function byApplication(
       ),
     };
   });
-  return [...others, ...rows, ...ingresses.values()];
+  const { error = [], ...notes } = Object.groupBy(others, ({ severity }) => severity);
+  return [...error, ...rows, ...ingresses.values(), ...Object.values(notes).flat()];
 }

@@ -40,7 +40,7 @@ export function toText({ type }: Key, value: unknown): string {
 /** What is not of the key's type stays text, so that the API says what it expects. */
 function fromText({ key, type }: Key, text: string): unknown {
   if (!text.trim()) return undefined;
-  if (type === "text") return text;
+  if (type === "text") return text.replace(/^(.*)\n+$/, "$1"); // Enter after a single line
   try {
     return parse(text);
   } catch (error) {

@@ -1,4 +1,5 @@
 // The followed log of a container or a node.
+
 import type { ComponentChildren, VNode } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { type ApiError, readStream, request, requestText, sleep, toApiError, withQuery } from "../api/client";
@@ -7,15 +8,42 @@ import { nodes, pathOf, pods } from "../api/resources";
 import type { KubeNode, Pod } from "../api/types";
 import { Failure, LoadErrors, Select } from "../components/basics";
 import { download } from "../components/download";
+import { Checkbox } from "../components/fields";
+import { CONTROL_CODES, colorRuns } from "../model/logs";
 import { containerStatus } from "../model/state";
+import { tabStore, useStore } from "../store";
 import { useContainer } from "./pod";
 
 export const TAIL_LINES = 1000;
 const MAX_CHARACTERS = 200_000;
 const RENDER_MS = 200;
 const REFRESH_MS = 3000;
-const ESCAPE = "\u001b";
-const COLOR_CODES = new RegExp(`${ESCAPE}\\[[0-9;]*[mK]`, "g");
+const timestampsOn = tabStore("keelson.timestamps");
+const colorsOff = tabStore("keelson.no-colors");
+
+/** Whether to show them, and the control that chooses. */
+export function useTimestamps(): [boolean, VNode] {
+  const on = Boolean(useStore(timestampsOn));
+  const control = (
+    <Checkbox label="Timestamps" checked={on} onChange={(next) => timestampsOn.set(next ? "on" : "")} />
+  );
+  return [on, control];
+}
+
+function colored(lines: string[]): ComponentChildren {
+  return lines.flatMap((line, index) => [
+    index > 0 && "\n",
+    ...colorRuns(line).map(({ text, color, bold }, at) =>
+      color === undefined && !bold ? (
+        text
+      ) : (
+        <span key={`${index} ${at}`} class={`color${color ?? ""}${bold ? " bold" : ""}`}>
+          {text}
+        </span>
+      ),
+    ),
+  ]);
+}
 
 /** After a lost connection it reads the tail again, so that no line is missing or doubled. */
 export function useFollowedLog(path: string, follow: boolean, containerID = ""): Loaded<string> {
@@ -77,8 +105,18 @@ export function LogView({
   const paused = held?.path === path;
   const task = useTask();
   const text = (paused ? held.text : log.data) ?? "";
-  const lines = text.replace(COLOR_CODES, "").split(/\r?\n|\r/);
-  const shown = lines.filter((line) => line.toLowerCase().includes(filter.toLowerCase())).join("\n");
+  const colors = !useStore(colorsOff);
+  const lines = text.split(/\r?\n|\r/);
+  const matching = lines.filter((line) =>
+    line.replace(CONTROL_CODES, "").toLowerCase().includes(filter.toLowerCase()),
+  );
+  // Older lines stay one piece of text, which is far cheaper to render.
+  const split =
+    colors && text.search(CONTROL_CODES) >= 0
+      ? Math.max(0, matching.length - 2 * TAIL_LINES)
+      : matching.length;
+  const plain = matching.slice(0, split).join("\n").replace(CONTROL_CODES, "");
+  const shown = split < matching.length ? [plain && `${plain}\n`, colored(matching.slice(split))] : plain;
   useLayoutEffect(() => {
     if (!paused) box.current?.scrollTo(0, box.current.scrollHeight);
   });
@@ -98,6 +136,7 @@ export function LogView({
     <>
       <div class="controls">
         {children}
+        <Checkbox label="Colors" checked={colors} onChange={(next) => colorsOff.set(next ? "" : "off")} />
         <input
           type="search"
           aria-label="Filter lines"
@@ -127,8 +166,13 @@ export function LogView({
 export function PodLog({ object: pod }: { object: Pod }): VNode {
   const [container, picker] = useContainer(pod);
   const [previous, setPrevious] = useState("");
+  const [timestamps, timestampsControl] = useTimestamps();
   const status = containerStatus(pod, container);
-  const path = withQuery(`${pathOf(pods, pod.metadata)}/log`, { container, previous });
+  const path = withQuery(`${pathOf(pods, pod.metadata)}/log`, {
+    container,
+    previous,
+    timestamps: timestamps || undefined,
+  });
   const log = useFollowedLog(path, !previous && Boolean(status?.state?.running), status?.containerID);
   return (
     <LogView log={log} path={path} name={`${pod.metadata.name}-${container}`}>
@@ -142,6 +186,7 @@ export function PodLog({ object: pod }: { object: Pod }): VNode {
         ]}
         onChange={setPrevious}
       />
+      {timestampsControl}
     </LogView>
   );
 }

@@ -70,6 +70,12 @@ const GROUPS: Record<string, Entry[]> = {
       kinds: /^Node$/,
       needs: lists(api.nodes),
     },
+    {
+      path: "usage",
+      title: "Usage",
+      view: lazy<{ namespace: string }>(() => import("./recent-usage")),
+      needs: lists(api.namespaceUsages),
+    },
     { path: "costs", title: "Costs", view: lazy(() => import("./costs")), needs: lists(api.costs) },
     {
       path: "backups",

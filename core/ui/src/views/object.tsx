@@ -1,6 +1,6 @@
 // The page of one object of any kind. Some kinds add a summary, tabs and actions.
 import "./shell"; // see components/lazy.tsx
-import type { FunctionComponent, VNode } from "preact";
+import type { ComponentChildren, FunctionComponent, VNode } from "preact";
 import { useRef } from "preact/hooks";
 import { VolumeSettings } from "../actions/backup-volumes";
 import { BucketSettings } from "../actions/bucket";
@@ -40,6 +40,7 @@ import { WorkloadLog } from "./workload-log";
 import { CronJobSummary, WorkloadSummary } from "./workloads";
 
 const Editor = lazy(() => import("./editor"));
+const Usage: (subject: Subject) => ComponentChildren = lazy<Subject>(() => import("./recent-usage"));
 const Storage = lazy(() => import("./storage"));
 const Terminal = lazy(() => import("./terminal"));
 /** Long, and for a Secret it has the data. */
@@ -58,7 +59,7 @@ function view<T>(parts: KindView<T>): KindView {
   return parts as unknown as KindView;
 }
 
-const WORKLOAD = { Summary: WorkloadSummary, tabs: { Logs: WorkloadLog } };
+const WORKLOAD = { Summary: WorkloadSummary, tabs: { Logs: WorkloadLog, Usage } };
 
 const KINDS: Record<string, KindView> = {
   "/Node": view({
@@ -66,7 +67,7 @@ const KINDS: Record<string, KindView> = {
     tabs: { Hardware: NodeHardware, Storage, Disk: NodeDisk, Logs: NodeLog },
     actions: [Cordon, Drain, Power],
   }),
-  "/Pod": view({ Summary: PodSummary, Spec: ContainerSetups, tabs: { Logs: PodLog, Terminal } }),
+  "/Pod": view({ Summary: PodSummary, Spec: ContainerSetups, tabs: { Logs: PodLog, Usage, Terminal } }),
   "/Namespace": {
     Summary: ({ object }) => <UsageGraphs resource={namespaceUsages} name={object.metadata.name} />,
   },
@@ -80,9 +81,9 @@ const KINDS: Record<string, KindView> = {
   "/Service": view({ Summary: ServiceSummary }),
   "apps/DaemonSet": view({ ...WORKLOAD, actions: [Restart] }),
   "apps/Deployment": view({ ...WORKLOAD, actions: [Scale, Restart, Pause, RollBack] }),
-  "apps/ReplicaSet": view(WORKLOAD),
+  "apps/ReplicaSet": view({ ...WORKLOAD, tabs: { Logs: WorkloadLog } }),
   "apps/StatefulSet": view({ ...WORKLOAD, actions: [Scale, Restart] }),
-  "batch/CronJob": view({ Summary: CronJobSummary, actions: [RunNow, Suspend] }),
+  "batch/CronJob": view({ Summary: CronJobSummary, tabs: { Usage }, actions: [RunNow, Suspend] }),
   "batch/Job": view(WORKLOAD),
   "machine.keelson.dev/Backup": view({ Summary: BackupSummary, actions: [BucketSettings, VolumeSettings] }),
   "machine.keelson.dev/ReplicatedVolume": view({ Summary: ReplicatedVolumeSummary, actions: [Promote] }),
@@ -99,6 +100,7 @@ function rightsForTab(title: string, { resource, object: { metadata } }: Subject
         ? right("get", resource, metadata, "proxy")
         : right("get", pods, resource.kind === "Pod" ? metadata : { namespace: metadata.namespace }, "log"),
     Terminal: right("create", pods, metadata, "exec"),
+    Usage: right("list", namespaceUsages, { namespace: metadata.namespace }),
     Hardware: right("list", machines, metadata),
     Storage: right("list", machines, metadata),
     Disk: repairRight("diskusage", metadata.name),

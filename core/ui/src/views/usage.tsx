@@ -35,7 +35,7 @@ export function UsageGraphs({
 }): VNode {
   const [period, setPeriod] = useState("1h");
   const usage = usePoll<Usage>(withQuery(pathOf(resource, { namespace: name, name }), { window: period }));
-  const capacities = {
+  const capacities: Partial<Record<Metric, number>> = {
     cpuMillicores: 1000 * parseQuantity(capacity?.cpu),
     memoryBytes: parseQuantity(capacity?.memory),
     diskBytes: usage.data?.current?.diskCapacityBytes,

@@ -10,7 +10,7 @@ import { formatSelector, join } from "../model/format";
 import { mergeLogs } from "../model/logs";
 import { statusesOf } from "../model/state";
 import { Store, useStore } from "../store";
-import { LogView, TAIL_LINES, useFollowedLog } from "./logs";
+import { LogView, TAIL_LINES, useFollowedLog, useTimestamps } from "./logs";
 
 const MAX_STREAMS = 20;
 
@@ -38,6 +38,7 @@ export function WorkloadLog({ object: { metadata, spec } }: { object: Workload }
     labelSelector: formatSelector(spec.selector ?? {}),
   });
   const [container, setContainer] = useState("");
+  const [timestamps, timestampsControl] = useTimestamps();
   const [store] = useState(() => new Store(new Map<string, Loaded<string>>()));
   const logs = useStore(store);
   const names = [...new Set(pods.items.flatMap(statusesOf).map(({ name }) => name))];
@@ -59,7 +60,10 @@ export function WorkloadLog({ object: { metadata, spec } }: { object: Workload }
     );
   const followed = streams.slice(0, MAX_STREAMS);
   const sources = [pods, ...followed.map(({ path }) => logs.get(path) ?? { loading: true })];
-  const data = mergeLogs(followed.map(({ prefix, path }) => [prefix, logs.get(path)?.data ?? ""]))
+  const data = mergeLogs(
+    followed.map(({ prefix, path }) => [prefix, logs.get(path)?.data ?? ""]),
+    timestamps,
+  )
     .slice(-TAIL_LINES)
     .join("");
   const readAll = async (signal: AbortSignal): Promise<string> => {
@@ -71,7 +75,7 @@ export function WorkloadLog({ object: { metadata, spec } }: { object: Workload }
           Promise.reject(new Error(`${prefix}: ${toApiError(error).message}`)),
         ),
       ]);
-    return mergeLogs(texts).join("");
+    return mergeLogs(texts, timestamps).join("");
   };
   return (
     <>
@@ -96,6 +100,7 @@ export function WorkloadLog({ object: { metadata, spec } }: { object: Workload }
           options={[["", "All"], ...names]}
           onChange={setContainer}
         />
+        {timestampsControl}
       </LogView>
     </>
   );

@@ -3,6 +3,7 @@
 
 #include "../api_fixture.h"
 #include "controlplane/api/server.h"
+#include "controlplane/api/usage/recent.h"
 #include "lib/base/str_buffer.h"
 
 #define API       "/apis/machine.keelson.dev/v1alpha1"
@@ -41,11 +42,12 @@ static void respond(void *ctx)
     char machine[512];
     STR_MUST_FORMAT(machine, sizeof machine,
                     ",\"machine\":{\"cpuNanocores\":250000000,\"cpuNanoseconds\":%lld,"
-                    "\"uptimeNanoseconds\":%lld,\"memoryBytes\":7},"
+                    "\"uptimeNanoseconds\":%lld,\"memoryBytes\":7,\"pods\":[{\"namespace\":"
+                    "\"shop\",\"name\":\"web\",\"receivedBytes\":%lld,\"sentBytes\":9}]},"
                     "\"volumes\":[{\"namespace\":\"shop\",\"name\":\"data\","
                     "\"usedBytes\":3},{\"namespace\":\"shop\",\"name\":\"foreign\"}]",
-                    up_ns, up_ns);
-    char body[512];
+                    up_ns, up_ns, (long long)minute * 6000);
+    char body[1024];
     STR_MUST_FORMAT(
         body, sizeof body,
         "{\"items\":[{\"metadata\":{\"namespace\":\"shop\",\"name\":\"web\"},\"containers\":"
@@ -370,6 +372,85 @@ static void sampling_recovers_from_a_lack_of_memory(void **state)
     expect_json(SHOP "?window=1m", "history.cpuMillicores", "[500]");
 }
 
+/* The last values of a series, as text. */
+static const char *tail(const char *query, const char *series, uint32_t count)
+{
+    const struct json *history = json_get(get(TEXT(SHOP "?%s", query), 200)->json, "history");
+    const struct json *list = json_get(history, series);
+    const char *text = "";
+    for (uint32_t i = json_count(list) - count; list && i < json_count(list); i++)
+        text = TEXT("%s %lld", text, (long long)json_i64(json_at(list, i), -2));
+    return text;
+}
+
+#define WEB      "/api/v1/namespaces/shop/pods/web"
+#define WEB_HOUR "subject=Pod/web&window=1h"
+
+static void a_pod_and_its_workload_have_a_day_in_memory(void **state)
+{
+    (void)state;
+    expect(ask(f, "PATCH", WEB,
+               "{\"metadata\":{\"ownerReferences\":[{\"apiVersion\":\"apps/v1\",\"kind\":"
+               "\"StatefulSet\",\"name\":\"db\",\"uid\":\"1\",\"controller\":true}]}}"),
+           200);
+    pass_minutes(1);
+    expect(ask(f, "PATCH", WEB "/status",
+               "{\"status\":{\"containerStatuses\":[{\"name\":\"c\",\"restartCount\":2}]}}"),
+           200);
+    pass_minutes(1);
+    unreachable = "n1";
+    pass_minutes(1);
+    unreachable = NULL;
+    pass_minutes(1);
+    assert_string_equal(tail(WEB_HOUR, "cpuMillicores", 6), " -1 500 500 500 -1 500");
+    assert_string_equal(tail(WEB_HOUR, "receivedBytesPerSecond", 5), " 0 100 100 -1 100");
+    assert_string_equal(tail(WEB_HOUR, "restarts", 4), " 0 2 -1 0");
+    assert_string_equal(tail("subject=Namespace&window=24h", "restarts", 2), " -1 2");
+    assert_string_equal(tail("subject=Namespace&window=24h", "memoryBytes", 2), " -1 1024");
+    minute += 59;
+    pass_minutes(1);
+    assert_string_equal(tail(WEB_HOUR, "cpuMillicores", 4), " -1 -1 -1 500");
+    expect(ask(f, "DELETE", WEB "?gracePeriodSeconds=0", NULL), 200);
+    pass_minutes(1);
+    assert_string_equal(tail(WEB_HOUR, "cpuMillicores", 1), "");
+    assert_string_equal(tail("subject=StatefulSet/db&window=1h", "memoryBytes", 2), " 1024 -1");
+    minute += 24 * 60;
+    pass_minutes(1);
+    assert_string_equal(tail("subject=StatefulSet/db&window=1h", "memoryBytes", 1), "");
+    get(SHOP "?subject=Pod&window=1h", 400);
+    get(SHOP "?subject=Pod/web&window=7d", 400);
+    get(API "/namespaceusages?" WEB_HOUR, 400);
+    get(API "/nodeusages/n1?subject=Namespace&window=1h", 400);
+}
+
+static void add_many(struct usage_recent *h, const char *namespace, int count)
+{
+    for (int i = 0; i < count; i++) {
+        const struct recent_pod pod = {.namespace_key = str_of(namespace),
+                                       .workload_key = str_of(TEXT("%s/w%d", namespace, i)),
+                                       .key = str_of(TEXT("%s/p%d", namespace, i)),
+                                       .measured = true};
+        assert_int_equal(usage_recent_add(h, &pod), 0);
+    }
+}
+
+static void the_series_in_memory_are_bounded(void **state)
+{
+    struct usage_recent h = {0};
+    (void)state;
+    usage_recent_begin(&h, 1800000000);
+    add_many(&h, "greedy", RECENT_SERIES_PER_NAMESPACE);
+    assert_int_equal(h.series.count, 1 + RECENT_SERIES_PER_NAMESPACE);
+    for (int i = 0; i < 4; i++)
+        add_many(&h, TEXT("n%d", i), RECENT_SERIES_PER_NAMESPACE / 2);
+    usage_recent_end(&h);
+    assert_true(h.limited && h.series.count == RECENT_SERIES_MAX);
+    usage_recent_begin(&h, 1800000060);
+    usage_recent_end(&h);
+    assert_true(!h.limited && h.series.count == RECENT_IDLE_SERIES_MAX);
+    usage_recent_done(&h);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -377,6 +458,9 @@ int main(void)
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(an_odd_or_silent_kubelet_does_not_affect_the_others, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(a_pod_and_its_workload_have_a_day_in_memory, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(the_series_in_memory_are_bounded, setup, teardown),
         cmocka_unit_test_setup_teardown(what_was_not_measured_is_a_gap, setup, teardown),
         cmocka_unit_test_setup_teardown(a_sample_counts_for_the_minute_in_which_it_ends, setup,
                                         teardown),

@@ -1,0 +1,207 @@
+/* See recent.h. Step N since 1970 is at N modulo the length of its ring. */
+#include "controlplane/api/usage/recent.h"
+
+#include "controlplane/api/usage/table.h"
+#include "controlplane/api/usage/window.h"
+#include "lib/base/mem.h"
+#include "lib/codec/time.h"
+
+enum value { CPU, MEMORY, RECEIVED, SENT, RESTARTS, VALUES };
+enum { MINUTES = 60, QUARTERS = 96, QUARTER_S = 15 * 60 };
+
+static const char *const value_names[VALUES] = {[CPU] = "cpuMillicores",
+                                                [MEMORY] = "memoryBytes",
+                                                [RECEIVED] = "receivedBytesPerSecond",
+                                                [SENT] = "sentBytesPerSecond",
+                                                [RESTARTS] = "restarts"};
+
+static const struct ring {
+    int64_t first, length, step_s;
+} rings[] = {{0, MINUTES, USAGE_MINUTE_S}, {MINUTES, QUARTERS, QUARTER_S}};
+
+struct point {
+    float sums[VALUES];
+    float samples;
+};
+
+struct counters {
+    uint64_t uid_hash;
+    int64_t time_s, received_bytes, sent_bytes, restarts;
+};
+
+struct series {
+    struct point points[MINUTES + QUARTERS];
+    int64_t recorded_s; /* the time of the newest point */
+    bool of_pod;
+    struct counters counters; /* of a pod, as of the last round that has ended */
+
+    uint64_t round; /* the last one with a pod. The rest is of that round. */
+    bool measured;
+    double sums[VALUES];
+    struct counters next_counters;
+    size_t members; /* of a namespace: its other series */
+};
+
+/* 100 pods have at most 300 series. 256 bytes cover a key and its entry in the map. */
+_Static_assert((300 + RECENT_IDLE_SERIES_MAX) * (sizeof(struct series) + 256) <= 2 << 20,
+               "the manual promises at most 2 MiB for 100 pods");
+
+void usage_recent_done(struct usage_recent *h)
+{
+    map_done(&h->series, mem_free);
+}
+
+void usage_recent_begin(struct usage_recent *h, int64_t time_s)
+{
+    h->round++;
+    h->time_s = time_s;
+    h->limited = false;
+}
+
+/* Takes a series into this round. Returns NULL in ret_series if there is no room. */
+static int take(struct usage_recent *h, struct str key, struct series *namespace,
+                struct series **ret_series)
+{
+    struct series *s = map_get(&h->series, key);
+    const bool taken = s && s->round == h->round;
+    if ((!s && h->series.count >= RECENT_SERIES_MAX) ||
+        (!taken && namespace && namespace->members >= RECENT_SERIES_PER_NAMESPACE)) {
+        h->limited = true;
+        *ret_series = NULL;
+        return 0;
+    }
+    if (!s && (!(s = mem_zalloc(sizeof *s)) || map_set(&h->series, key, s, NULL) < 0)) {
+        mem_free(s);
+        return -E_NOMEM;
+    }
+    if (!taken) {
+        s->round = h->round;
+        s->measured = false;
+        s->members = 0;
+        memset(s->sums, 0, sizeof s->sums);
+        if (namespace)
+        namespace->members++;
+    }
+    *ret_series = s;
+    return 0;
+}
+
+/* A counter that is lower than before has started again, as in a new sandbox. */
+static double growth(int64_t before, int64_t now)
+{
+    return (double)(now >= before ? now - before : now);
+}
+
+/* The first round that sees a pod only notes its counters. */
+static void count(struct series *s, const struct recent_pod *pod, int64_t time_s,
+                  double values[VALUES])
+{
+    const struct counters *before = &s->counters;
+    s->next_counters = (struct counters){str_hash_stable(pod->uid), time_s, pod->received_bytes,
+                                         pod->sent_bytes, pod->restarts};
+    if (before->uid_hash != s->next_counters.uid_hash)
+        return;
+    values[RESTARTS] = growth(before->restarts, pod->restarts);
+    if (time_s <= before->time_s)
+        return;
+    const double seconds = (double)(time_s - before->time_s);
+    values[RECEIVED] = growth(before->received_bytes, pod->received_bytes) / seconds;
+    values[SENT] = growth(before->sent_bytes, pod->sent_bytes) / seconds;
+}
+
+static void add_values(struct series *s, const double values[VALUES])
+{
+    if (!s)
+        return;
+    s->measured = true;
+    for (size_t i = 0; i < VALUES; i++)
+        s->sums[i] += values[i];
+}
+
+int usage_recent_add(struct usage_recent *h, const struct recent_pod *pod)
+{
+    struct series *namespace = NULL, *workload = NULL, *own = NULL;
+    double values[VALUES] = {[CPU] = pod->cpu_millicores, [MEMORY] = pod->memory_bytes};
+    int rc = take(h, pod->namespace_key, NULL, &namespace);
+    if (rc == 0 && namespace && !str_eq(pod->workload_key, pod->key))
+        rc = take(h, pod->workload_key, namespace, &workload);
+    if (rc == 0 && namespace)
+        rc = take(h, pod->key, namespace, &own);
+    if (own)
+        own->of_pod = true;
+    if (rc < 0 || !pod->measured)
+        return rc;
+    if (own)
+        count(own, pod, h->time_s, values);
+    add_values(namespace, values);
+    add_values(workload, values);
+    add_values(own, values);
+    return 0;
+}
+
+/* Whether a step's place in the ring has that step, and not one of another lap. */
+static bool holds(const struct series *s, const struct ring *ring, int64_t step)
+{
+    const int64_t newest = s->recorded_s / ring->step_s;
+    return step >= 0 && step <= newest && step > newest - ring->length;
+}
+
+static void record(struct series *s, int64_t time_s)
+{
+    for (const struct ring *ring = rings; ring < rings + sizeof rings / sizeof *rings; ring++) {
+        const int64_t now = time_s / ring->step_s;
+        for (int64_t step = now; step >= 0 && step > now - ring->length; step--)
+            if (!holds(s, ring, step))
+                s->points[ring->first + step % ring->length] = (struct point){0};
+        struct point *p = &s->points[ring->first + now % ring->length];
+        p->samples++;
+        for (size_t i = 0; i < VALUES; i++)
+            p->sums[i] += (float)s->sums[i];
+    }
+    s->recorded_s = time_s;
+    s->counters = s->next_counters;
+}
+
+void usage_recent_end(struct usage_recent *h)
+{
+    struct map_iter it;
+    struct str key;
+    void *value;
+    size_t idle = 0;
+    for (map_iter_init(&h->series, &it); map_iter_next(&h->series, &it, &key, &value);) {
+        struct series *s = value;
+        if (s->round == h->round) {
+            if (s->measured && h->time_s >= 0)
+                record(s, h->time_s);
+        } else if (s->of_pod || h->time_s - s->recorded_s >= USAGE_DAY_S ||
+                   ++idle > RECENT_IDLE_SERIES_MAX) {
+            mem_free(map_remove(&h->series, key));
+        }
+    }
+}
+
+struct json *usage_recent_history(const struct usage_recent *h, struct arena *a, struct str key,
+                                  bool whole_day, int64_t now_s)
+{
+    const struct series *s = map_get(&h->series, key);
+    const struct ring *ring = &rings[whole_day];
+    const int64_t first = now_s / ring->step_s - ring->length + 1;
+    char start[TIME_TEXT];
+    if (!s)
+        return NULL;
+    struct json *history = json_new(a, JSON_OBJECT);
+    time_format(first * ring->step_s * 1000000, start);
+    json_set_cstr(a, history, "start", start);
+    json_set_i64(a, history, "stepSeconds", ring->step_s);
+    for (size_t i = 0; i < VALUES; i++) {
+        struct json *list = json_array_at(a, history, value_names[i]);
+        for (int64_t step = first; step < first + ring->length; step++) {
+            struct point p = {0};
+            if (holds(s, ring, step))
+                p = s->points[ring->first + step % ring->length];
+            const double divisor = i == RESTARTS ? p.samples > 0 : p.samples;
+            json_append(a, list, json_new_i64(a, usage_mean(p.sums[i], divisor)));
+        }
+    }
+    return history;
+}
