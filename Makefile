@@ -83,7 +83,8 @@ CC_ship := $(CROSS)gcc -nostdinc -isystem $(M)/include -isystem $(GCC_INCLUDE)
 CFLAGS_ship := -O2 $(DEBUG_INFO) $(HARDENING_CFLAGS)
 # These folders are on the path of no common API request and no plain pod, so their size matters more than their speed.
 COLD := $(addprefix core/,cmd machine kube/health kube/logs kube/maintenance kube/object_restore node/bgp node/oci) \
-    $(addprefix core/controlplane/,api/defaults api/machine api/notify backup join manifests quarantine store/backup) \
+    $(addprefix core/controlplane/,api/about api/defaults api/machine api/metrics api/notify api/usage) \
+    $(addprefix core/controlplane/,backup join manifests quarantine store/backup) \
     $(addprefix core/controlplane/controllers/,scaling upgrade volumes) $(addprefix core/node/kubelet/,csi plugins replicas) \
     $(addprefix drivers/,boot cleanup dev host install repair replica restic standalone)
 $(foreach f,$(COLD),$(BUILD)/obj/$(f)/%.o): CFLAGS_ship += -Os

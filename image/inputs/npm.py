@@ -78,7 +78,8 @@ def run_npm(directory: str, *words: str) -> None:
 def obtain(packages: list[Package]) -> None:
     """Puts the verified tarballs into CACHE."""
     CACHE.mkdir(parents=True, exist_ok=True)
-    missing = [p for p in packages if not p.matches(CACHE / p.file)]
+    # A lock can have one package in several directories.
+    missing = {(p.file, p.integrity): p for p in packages if not p.matches(CACHE / p.file)}.values()
     with tempfile.TemporaryDirectory(dir=CACHE.absolute()) as tmp:
         if sources := os.environ.get("KEELSON_SOURCES"):
             for p in missing:

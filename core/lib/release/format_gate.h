@@ -98,6 +98,10 @@
     X(CLUSTER_SHUTDOWN, 5, OLD_RELEASE, "") \
     /* A Notifier may have spec.workloads. */ \
     X(NOTIFIED_WORKLOADS, 5, OLD_RELEASE, "") \
+    /* The web console may remember a browser, whose record 0.4.0 would delete. */ \
+    X(REMEMBERED_BROWSERS, 5, OLD_RELEASE, "") \
+    /* A configuration may let the web console log in at the OIDC issuer. */ \
+    X(OIDC_LOGIN_KEYS, 5, OLD_RELEASE, "") \
     /* Data disks may be mirrored. */ \
     X(MIRRORS, 5, OLD_RELEASE, "") \
     /* Volumes may be replicated. */ \

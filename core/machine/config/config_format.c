@@ -12,6 +12,8 @@ const struct config_addition config_additions[] = {
     {"storage.data_disks.*.mirror", GATE_MIRRORS, NULL},
     {"storage.data_disks.*.mirror_wipe", GATE_MIRRORS, NULL},
     {"storage.data_disks.*.use_half", GATE_MIRRORS, NULL},
+    {"api.oidc.console_login", GATE_OIDC_LOGIN_KEYS, NULL},
+    {"api.oidc.console_scope", GATE_OIDC_LOGIN_KEYS, NULL},
     {0},
 };
 

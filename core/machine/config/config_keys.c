@@ -462,6 +462,12 @@ const struct config_key config_keys[] = {
      .description = "token claim to use as the user's groups"},
     {"api.oidc.groups_prefix", .type = CONFIG_TEXT, .default_text = "`oidc:`",
      .description = "prefix added to group names"},
+    {"api.oidc.console_login", .type = CONFIG_BOOL, .default_text = "`false`",
+     .description =
+         "offer a [login at the issuer](../operate/web-console.md#log-in-with-openid-connect) in "
+         "the web console"},
+    {"api.oidc.console_scope", .type = CONFIG_TEXT, .default_text = "`openid email profile`",
+     .description = "scopes that this login requests, separated by spaces"},
     {"api.audit_policy", .type = CONFIG_ANY, .restarts = RESTART(CONTROL), .former = "audit",
      .check = config_check_audit, .default_text = "no audit log",
      .description = "an `audit.k8s.io/v1` Policy; `apiVersion` and `kind` are optional. See "

@@ -8,7 +8,7 @@ import "./styles/table.css";
 import "./styles/views.css";
 import { render, type VNode } from "preact";
 import { token } from "./api/client";
-import { logInByLink, shareLoginWithTabs } from "./api/session";
+import { logInByLink, logInByRedirect, shareLoginWithTabs } from "./api/session";
 import { useStore } from "./store";
 import { Login } from "./views/login";
 import { Shell } from "./views/shell";
@@ -19,7 +19,9 @@ function App(): VNode {
 }
 
 addEventListener("hashchange", logInByLink);
-void logInByLink().then(() => {
-  shareLoginWithTabs();
-  render(<App />, document.getElementById("app") as HTMLElement);
-});
+void logInByLink()
+  .then(logInByRedirect)
+  .then(() => {
+    shareLoginWithTabs();
+    render(<App />, document.getElementById("app") as HTMLElement);
+  });

@@ -1,5 +1,7 @@
 """Logging in and out, RBAC, and text that must stay text."""
 
+import json
+
 from selenium.webdriver import Keys
 
 from control import expect
@@ -34,6 +36,55 @@ def a_link_logs_in_once_and_logout_ends_the_session(shop: Shop, page: Page) -> N
     page.fill("Or paste a token", "wrong")
     page.click("Log in")
     page.shows("does not accept this token")
+    shop.log_in()
+
+
+def a_remembered_browser_comes_back_until_it_is_revoked(shop: Shop, page: Page) -> None:
+    def remember() -> None:
+        shop.log_in()
+        page.click("Remember this browser")
+        page.loses("", at=".offer")
+        page.shows("Overview", at="h1")
+
+    def come_back(path: str) -> None:
+        """In a new tab, after the only one with a login was closed."""
+        address, old = page.driver.current_url.partition("#")[0], page.driver.current_window_handle
+        page.driver.switch_to.new_window("tab")
+        new = page.driver.current_window_handle
+        page.driver.switch_to.window(old)
+        page.driver.close()
+        page.driver.switch_to.window(new)
+        page.emulate(1280, 800)
+        page.driver.get(f"{address}#/{path}")
+
+    def browsers() -> list[str]:
+        return [item["id"] for item in json.loads(shop.k("get", "--raw", "/console/browsers"))["items"]]
+
+    page.shows("Stay logged in", at=".offer")
+    page.picture("remember-offer")
+    page.click("Not now")
+    come_back("")
+    page.shows("Log in", at="h1")
+    remember()
+    come_back("browsers")
+    page.row("Chrome on Linux", "This browser", "kubernetes-admin")
+    page.picture("browsers")
+    same(page.run("""return new Promise(done => indexedDB.open('keelson').onsuccess = ({target}) =>
+        target.result.transaction('keelson').objectStore('keelson').get('keelson').onsuccess = ({target}) =>
+            done(crypto.subtle.exportKey('pkcs8', target.result.key).then(() => 'exported', error => error.name)))"""), "InvalidAccessError")
+    page.run("fetch('/console/session', {method: 'DELETE', headers: {Authorization: 'Bearer ' + (window.old = sessionStorage['keelson.token'])}})")
+    page.until("return (sessionStorage['keelson.token'] ?? old) !== old")  # as after 8 hours
+    page.click("Revoke")
+    page.click("Revoke")
+    page.shows("no longer remembered")
+    same(browsers(), [])
+    remember()
+    same(len(browsers()), 1)
+    page.click("Log out")
+    retry(lambda: same(browsers(), []))
+    come_back("")
+    page.shows("Log in", at="h1")
+    page.loses("", at=".notice")
     shop.log_in()
 
 
@@ -97,5 +148,6 @@ def a_link_cannot_name_another_api_path(_: Shop, page: Page) -> None:
         same(page.texts("h1"), ["No such page"])
 
 
-STEPS = [a_link_logs_in_once_and_logout_ends_the_session, a_viewer_of_one_namespace_sees_it_and_may_not_act,
+STEPS = [a_link_logs_in_once_and_logout_ends_the_session, a_remembered_browser_comes_back_until_it_is_revoked,
+         a_viewer_of_one_namespace_sees_it_and_may_not_act,
          names_annotations_events_and_logs_stay_text, a_link_cannot_name_another_api_path]

@@ -41,6 +41,7 @@ def main(directory: str, minutes: str = "0") -> int:
         shop.open()
         time.sleep(60 * float(minutes))
         shop.log_in()
+        shop.page.click("Not now")
         capture_all(shop.page, Path(directory))
 
     hosts.enter_namespace()

@@ -19,7 +19,7 @@ VIRTUAL_IP = f"{hosts.NETWORK}.100"
 MACHINE = "machine.keelson.dev/v1alpha1"
 DATABASE, WEB = "object/-/Pod/shop/db-0", "object/apps/Deployment/shop/web"
 VIEWS = {"overview": "", **{name: name for name in ("nodes", "workloads", "pods", "network", "volumes", "events", "costs", "resources",
-                                                    "backups", "notifications", "upgrade", "search", "create", "deploy", "configmaps", "secrets", "settings", "usage")},
+                                                    "backups", "notifications", "upgrade", "search", "create", "deploy", "configmaps", "secrets", "settings", "usage", "browsers")},
          "node": "object/-/Node/-/node1", "hardware": "object/-/Node/-/node1/hardware", "node-logs": "object/-/Node/-/node1/logs",
          "deployment": WEB, "yaml": WEB + "/yaml", "pod": DATABASE, "logs": DATABASE + "/logs", "terminal": DATABASE + "/terminal",
          "list": "object/-/Service", "namespace": "object/-/Namespace/-/shop"}

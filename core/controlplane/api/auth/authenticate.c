@@ -5,6 +5,7 @@
 #include "controlplane/api/auth/auth.h"
 #include "controlplane/api/auth/console_login.h"
 #include "controlplane/api/auth/issuer.h"
+#include "controlplane/api/auth/oidc/oidc_login.h"
 #include "controlplane/api/auth/recovery.h"
 #include "controlplane/api/auth/revocations.h"
 #include "controlplane/api/auth/tokens.h"
@@ -95,6 +96,8 @@ static bool allows_anonymous(const struct api_request *r)
     const struct json *config = json_path(r->api->settings, "authentication.anonymous");
     const struct json *conditions = json_get(config, "conditions");
     if (auth_path_bootstraps(r) && !r->api->envtest)
+        return true;
+    if (str_is(r->url.path, OIDC_LOGIN_PATH) && json_path_bool(r->api->settings, "oidc.console_login", false))
         return true;
     if (json_absent(config))
         return auth_path_open(r) || issuer_serves(r->url.path);

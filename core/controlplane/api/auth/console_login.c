@@ -5,30 +5,38 @@
  *   {notAfter, user, uid, groups, extra, publicHash, issued, trust}    a client certificate
  *
  * `trust` is the CA bundle that accepted the certificate. The session ends if a CA leaves it.
+ *
+ * A session adds `loginTime`, and a remembered browser its `publicKey`. The codes and sessions that
+ * come from a browser also have `browser`, the key of its record, and end with that.
  */
 #include "controlplane/api/auth/console_login.h"
 
+#include "controlplane/api/auth/console_browsers.h"
 #include "controlplane/api/auth/console_record.h"
+#include "controlplane/api/auth/oidc/oidc_login.h"
 #include "controlplane/api/auth/revocations.h"
 #include "controlplane/api/auth/signed_code.h"
 #include "controlplane/api/auth/tokens.h"
 #include "controlplane/api/reply.h"
 #include "controlplane/api/server.h"
 #include "controlplane/api/status.h"
+#include "controlplane/store/format.h"
 #include "lib/base/identities.h"
 #include "lib/codec/jwt.h"
 #include "lib/codec/pem.h"
 #include "lib/codec/time.h"
 
 #define SESSION_PREFIX "keelson-session."
+#define BROWSER_PREFIX "keelson-browser."
 
 enum { SECRET_BYTES = 32, SWEEP_INTERVAL_MS = 60 * 1000, VERIFY_INTERVAL_MS = 10 * 1000 };
 
-enum presented { PRESENTED_CREDENTIAL, PRESENTED_CODE, PRESENTED_SESSION };
+enum presented { PRESENTED_CREDENTIAL, PRESENTED_CODE, PRESENTED_SESSION, PRESENTED_BROWSER };
 
 struct console_login { /* in the request's arena */
     enum presented presented;
-    struct str key; /* of the record of a code or session */
+    struct str key;       /* of the record of a code or session */
+    struct str code_text; /* what a remembered browser must have signed */
     struct json *credential;
     struct signed_code code; /* if it is one. Its record then says that it was used */
     struct json *response;   /* to send once the store has the change */
@@ -135,7 +143,8 @@ static int restore_user(struct api_request *r, const struct json *c,
 
 bool console_login_owns(struct str token)
 {
-    return str_starts(token, STR(CONSOLE_CODE_PREFIX)) || str_starts(token, STR(SESSION_PREFIX));
+    return str_starts(token, STR(CONSOLE_CODE_PREFIX)) || str_starts(token, STR(SESSION_PREFIX)) ||
+           str_starts(token, STR(BROWSER_PREFIX));
 }
 
 static bool has_ended(const struct api_request *r)
@@ -146,6 +155,9 @@ static bool has_ended(const struct api_request *r)
         return false;
     const struct store_value *v = store_get(r->api->store, login->key);
     if (login->code.id.n ? v != NULL : !console_record_is_live(v, now_s(r->api)))
+        return true;
+    const struct str browser = json_path_str(login->credential, "browser");
+    if (browser.n && !console_record_is_live(store_get(r->api->store, browser), now_s(r->api)))
         return true;
     if (!c->user)
         return false;
@@ -186,6 +198,16 @@ int console_login_authenticate(struct api_request *r, struct str token,
                     "Unauthorized: a login code is not a token; open its link in a browser");
         return -E_UNAUTHORIZED;
     }
+    if (str_starts(token, STR(BROWSER_PREFIX))) {
+        login.presented = PRESENTED_BROWSER;
+        if (!is_request(r, "POST", CONSOLE_CHALLENGE_PATH)) {
+            fail_status(r, 401, "Unauthorized", NULL,
+                        "Unauthorized: a browser's secret is not a token");
+            return -E_UNAUTHORIZED;
+        }
+    }
+    if (is_code)
+        login.code_text = arena_str(&r->arena, token);
     if (signed_code_owns(token))
         return authenticate_signed(r, token);
     if (console_record_key(&r->arena, token, &login.key) < 0)
@@ -280,26 +302,130 @@ static void code_stored(struct api_request *r, const struct store_result *result
         respond(r, result);
 }
 
+/* A step (request.h). */
+static int find_room(struct api_request *r, const struct console_record *record,
+                     struct console_room *ret_room)
+{
+    const int rc = console_record_find_room(r->api->store, record, ret_room);
+    if (rc == -E_LIMIT)
+        fail_status(r, 429, "TooManyRequests", NULL,
+                    "the web console has reached its limit of %d %s", CONSOLE_RECORDS_PER_POOL,
+                    record->label ? "remembered browsers"
+                                  : "sessions: log in with a token instead");
+    else if (rc < 0)
+        fail_memory(r);
+    else if (ret_room->holds_most)
+        client_pool_report(&r->api->pools[API_POOL_CONSOLE_SESSIONS], r->holder.text);
+    return rc;
+}
+
 static void create_code(struct api_request *r)
 {
     const struct console_record record = record_for(r, (int64_t)CONSOLE_CODE_MINUTES * 60);
+    const bool is_challenge = r->console_login->presented == PRESENTED_BROWSER;
     struct console_room room;
-    struct store_op ops[2];
-    const int rc = console_record_find_room(r->api->store, &record, &room);
-    if (rc == -E_LIMIT) {
-        fail_status(
-            r, 429, "TooManyRequests", NULL,
-            "the web console has reached its limit of %d sessions: log in with a token instead",
-            CONSOLE_RECORDS_PER_POOL);
-    } else if (rc < 0 || issue(r, &record, CONSOLE_CODE_PREFIX, "code", &ops[0]) < 0 ||
-               add_link(r) < 0) {
+    if (is_challenge)
+        json_set_str(&r->arena, r->console_login->credential, "browser", r->console_login->key);
+    if (find_room(r, &record, &room) != 0)
+        return;
+    struct store_op ops[2] = {[1] = {.is_delete = true, .key = room.evict}};
+    if (r->arena.failed || issue(r, &record, CONSOLE_CODE_PREFIX, "code", &ops[0]) < 0 ||
+        (!is_challenge && add_link(r) < 0))
         fail_memory(r);
-    } else {
-        if (room.holds_most)
-            client_pool_report(&r->api->pools[API_POOL_CONSOLE_SESSIONS], r->holder.text);
-        ops[1] = (struct store_op){.is_delete = true, .key = room.evict};
+    else
         request_txn(r, &room.unchanged, 1, ops, room.evict.n ? 2 : 1, code_stored);
+}
+
+static bool is_fresh_from_link(struct api *api, const struct json *credential)
+{
+    const int64_t age_s = now_s(api) - json_path_i64(credential, "loginTime", 0);
+    return !json_get(credential, "publicKey") && age_s <= (int64_t)CONSOLE_REMEMBER_MINUTES * 60;
+}
+
+static struct console_record browser_record(struct api_request *r)
+{
+    struct console_record record = record_for(r, (int64_t)CONSOLE_BROWSER_DAYS * 24 * 3600);
+    record.pool =
+        r->certificate.user ? CONSOLE_POOL_CERTIFICATE_BROWSERS : CONSOLE_POOL_TOKEN_BROWSERS;
+    return record;
+}
+
+static void create_browser(struct api_request *r);
+
+static void browser_stored(struct api_request *r, const struct store_result *result)
+{
+    if (result->rc != -E_CONFLICT || ++r->attempts >= WRITE_RETRIES)
+        respond(r, result);
+    else if (console_login_check(r) == 0)
+        create_browser(r);
+}
+
+/* The session ends, so that revoking the browser leaves none, and a link yields one browser. */
+static void create_browser(struct api_request *r)
+{
+    struct console_login *login = r->console_login;
+    const struct str key = url_param(&r->url, "key");
+    const char *refusal = NULL;
+    if (!format_allows(store_format(r->api->store), GATE_REMEMBERED_BROWSERS))
+        refusal = "remembering a browser requires that all control plane nodes are confirmed on "
+                  "this release";
+    else if (!is_fresh_from_link(r->api, login->credential))
+        refusal = "a browser can be remembered only in the first minutes after a login link was "
+                  "opened: get a new link";
+    if (refusal) {
+        fail_status(r, 403, "Forbidden", NULL, "%s", refusal);
+        return;
     }
+    const int rc = console_browser_verify(key, STR(""), STR(""));
+    if (rc == -E_UNAUTHORIZED) {
+        fail_bad_request(r, "key must be an uncompressed P-256 point in base64url");
+        return;
+    }
+    struct console_record record = browser_record(r);
+    struct json *content = json_clone(&r->arena, login->credential);
+    struct console_room room;
+    json_set_str(&r->arena, content, "publicKey", key);
+    record.content = content;
+    record.label = console_browser_label(r);
+    if (find_room(r, &record, &room) != 0)
+        return;
+    const struct store_compare compares[] = {room.unchanged,
+                                             {.kind = STORE_COMPARE_EXISTS, .key = login->key}};
+    struct store_op ops[3] = {
+        [1] = {.is_delete = true, .key = login->key}, [2] = {.is_delete = true, .key = room.evict}};
+    if (rc < 0 || r->arena.failed || issue(r, &record, BROWSER_PREFIX, "secret", &ops[0]) < 0 ||
+        !json_set_str(&r->work, login->response, "id", console_record_id(ops[0].key)))
+        fail_memory(r);
+    else
+        request_txn(r, compares, 2, ops, room.evict.n ? 3 : 2, browser_stored);
+}
+
+/* A step (request.h). */
+static int check_signature(struct api_request *r)
+{
+    const struct console_login *login = r->console_login;
+    const struct str key = json_path_str(login->credential, "publicKey");
+    if (!key.n)
+        return 0;
+    ASSERT(login->code_text.n);
+    const int rc = console_browser_verify(key, login->code_text, url_param(&r->url, "signature"));
+    if (rc == -E_UNAUTHORIZED)
+        fail_status(r, 401, "Unauthorized", NULL,
+                    "Unauthorized: this code needs the signature of the browser's key");
+    else if (rc < 0)
+        fail_memory(r);
+    return rc;
+}
+
+/* Only if that would outlast the session. -E_NOMEM. */
+static int offer_to_remember(struct api_request *r, const struct console_record *session)
+{
+    const int64_t until_s = browser_record(r).expires_s;
+    char text[TIME_TEXT];
+    time_format(until_s * 1000000, text);
+    if (until_s > session->expires_s && is_fresh_from_link(r->api, session->content))
+        json_set_cstr(&r->work, r->console_login->response, "rememberUntil", text);
+    return r->work.failed ? -E_NOMEM : 0;
 }
 
 static void session_stored(struct api_request *r, const struct store_result *result)
@@ -321,7 +447,11 @@ static void create_session(struct api_request *r)
                                                             : STORE_COMPARE_EXISTS,
                                          .key = r->console_login->key};
     struct store_op ops[2] = {{.is_delete = true, .key = unused.key}};
-    if (issue(r, &record, SESSION_PREFIX, "token", &ops[1]) < 0 ||
+    if (check_signature(r) != 0)
+        return;
+    json_set_i64(&r->arena, r->console_login->credential, "loginTime", now_s(r->api));
+    if (r->arena.failed || issue(r, &record, SESSION_PREFIX, "token", &ops[1]) < 0 ||
+        offer_to_remember(r, &record) < 0 ||
         (code->id.n && console_record_put(&r->work, code->id, &used, &ops[0]) < 0))
         fail_memory(r);
     else
@@ -346,10 +476,23 @@ static const struct route {
      "the bearer token must be a login code"},
     {"DELETE", CONSOLE_SESSION_PATH, delete_session, PRESENTED_SESSION,
      "the bearer token must be that of a session"},
+    {"POST", CONSOLE_BROWSERS_PATH, create_browser, PRESENTED_SESSION,
+     "the bearer token must be that of a session"},
+    {"POST", CONSOLE_CHALLENGE_PATH, create_code, PRESENTED_BROWSER,
+     "the bearer token must be a browser's secret"},
 };
 
 bool console_login_handle(struct api_request *r)
 {
+    if (str_is(r->url.path, OIDC_LOGIN_PATH)) {
+        oidc_login_serve(r);
+        return true;
+    }
+    if (is_request(r, "GET", CONSOLE_BROWSERS_PATH) ||
+        is_request(r, "DELETE", CONSOLE_BROWSERS_PATH)) {
+        console_browsers_serve(r);
+        return true;
+    }
     for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++) {
         const struct route *route = &routes[i];
         if (!is_request(r, route->method, route->path))

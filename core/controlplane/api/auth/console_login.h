@@ -5,7 +5,17 @@
  *   POST /console/session     with the code as bearer token   a session token; the code is used up
  *   DELETE /console/session   with the session token          logout
  *
- * Both stand for the original credential, which their record (console_record.h) holds and each
+ * A browser can be remembered, by a key that it cannot export (see also console_browsers.h):
+ *
+ *   POST /console/browsers?key=        with a session from a link,   the browser's secret; the
+ *                                      in its first minutes          session ends
+ *   POST /console/challenge            with that secret              a code
+ *   POST /console/session?signature=   with that code, signed        a session token
+ *
+ * So a stolen session cannot be extended, a stolen secret opens nothing, and no signature can be
+ * made in advance.
+ *
+ * All stand for the original credential, which their record (console_record.h) holds and each
  * request checks again. They grant nothing more, so these paths need no authorization. TokenReview
  * does not know them: they are valid only at API servers. The setup page makes its code without
  * the API (signed_code.h).
@@ -15,13 +25,14 @@
 
 #include "controlplane/api/request.h"
 
-#define CONSOLE_CODE_PATH    "/console/code"
-#define CONSOLE_SESSION_PATH "/console/session"
-#define CONSOLE_CODE_PREFIX  "keelson-code."
+#define CONSOLE_CODE_PATH      "/console/code"
+#define CONSOLE_SESSION_PATH   "/console/session"
+#define CONSOLE_CHALLENGE_PATH "/console/challenge"
+#define CONSOLE_CODE_PREFIX    "keelson-code."
 
-enum { CONSOLE_CODE_MINUTES = 5 };
+enum { CONSOLE_CODE_MINUTES = 5, CONSOLE_REMEMBER_MINUTES = 15 };
 
-/* Whether a bearer token has the form of a code or of a session token. */
+/* Whether a bearer token has the form of a code, a session token or a browser's secret. */
 bool console_login_owns(struct str token);
 /* A step (request.h) that sets the user of such a token. */
 int console_login_authenticate(struct api_request *r, struct str token,

@@ -17,11 +17,28 @@ enum {
     EXPIRY_AT = 1,
     OWNER_AT = EXPIRY_AT + 8,
     HEADER_BYTES = OWNER_AT + SHA256_BYTES,
+    LABEL_AT = HEADER_BYTES + 2,
     /* A record with more time left than this was written by a clock that was ahead. */
     REMAINING_MAX_S = (CONSOLE_SESSION_HOURS + 1) * 3600,
+    BROWSER_REMAINING_MAX_S = (24 * CONSOLE_BROWSER_DAYS + 1) * 3600,
 };
 
 static const uint8_t nonce[AEAD_NONCE_BYTES] = {0};
+
+struct str console_record_id(struct str key)
+{
+    ASSERT(str_starts(key, STR(PREFIX)));
+    return str_make(key.p + strlen(PREFIX), key.n - strlen(PREFIX));
+}
+
+int console_record_key_of_id(struct arena *a, struct str id, struct str *ret_key)
+{
+    const char *key = arena_printf(a, PREFIX STR_FMT, STR_ARG(id));
+    if (!key)
+        return -E_NOMEM;
+    *ret_key = str_of(key);
+    return 0;
+}
 
 int console_record_key(struct arena *a, struct str secret, struct str *ret_key)
 {
@@ -30,11 +47,33 @@ int console_record_key(struct arena *a, struct str secret, struct str *ret_key)
     if (hmac_sha256(secret, STR("name"), digest) < 0)
         return -E_NOMEM;
     hex_encode(hex, digest, sizeof digest);
-    const char *key = arena_printf(a, PREFIX "%s", hex);
-    if (!key)
-        return -E_NOMEM;
-    *ret_key = str_of(key);
-    return 0;
+    return console_record_key_of_id(a, str_of(hex), ret_key);
+}
+
+static bool is_of_browsers(uint8_t pool)
+{
+    return pool == CONSOLE_POOL_CERTIFICATE_BROWSERS || pool == CONSOLE_POOL_TOKEN_BROWSERS;
+}
+
+/* All that precedes the encrypted part. Empty if the value is too short. */
+static struct str clear_part(struct str value)
+{
+    size_t n = HEADER_BYTES;
+    if (value.n && is_of_browsers((uint8_t)value.p[0]))
+        n = LABEL_AT + (value.n >= LABEL_AT ? octets_get16(value.p + HEADER_BYTES) : 0);
+    return n <= value.n ? str_make(value.p, n) : STR("");
+}
+
+static void append_label(struct buf *out, const struct json *label)
+{
+    CLEANUP_BUF struct buf text;
+    uint8_t length[2];
+    buf_init(&text, UINT16_MAX);
+    json_write(&text, label);
+    octets_set16(length, (uint16_t)buf_len(&text));
+    buf_append(out, length, sizeof length);
+    buf_append_str(out, buf_str(&text));
+    out->failed |= text.failed;
 }
 
 static int cipher_new(struct str secret, struct crypto_aead **ret_cipher)
@@ -68,10 +107,12 @@ int console_record_put(struct arena *a, struct str secret, const struct console_
     buf_init(&value, LIMIT_OBJECT_BYTES);
     json_write(&plain, record->content);
     buf_append(&value, header, sizeof header);
-    int rc = plain.failed || value.failed ? -E_NOMEM : cipher_new(secret, &cipher);
+    if (is_of_browsers(header[0]))
+        append_label(&value, record->label);
+    const struct str clear = arena_str(a, buf_str(&value)); /* `value` moves as it grows */
+    int rc = plain.failed || value.failed || a->failed ? -E_NOMEM : cipher_new(secret, &cipher);
     if (rc == 0)
-        rc = crypto_aead_seal(cipher, nonce, str_make(header, sizeof header), buf_str(&plain),
-                              &value);
+        rc = crypto_aead_seal(cipher, nonce, clear, buf_str(&plain), &value);
     crypto_aead_free(cipher);
     op.value = arena_str(a, buf_str(&value));
     if (rc < 0 || console_record_key(a, secret, &op.key) < 0 || a->failed)
@@ -82,7 +123,7 @@ int console_record_put(struct arena *a, struct str secret, const struct console_
 
 static int64_t expiry_s(const struct store_value *v)
 {
-    if (!v || v->size < HEADER_BYTES)
+    if (!v || !clear_part(store_value_bytes(v)).n)
         return 0;
     const char *at = store_value_bytes(v).p + EXPIRY_AT;
     return (int64_t)((uint64_t)octets_get32(at) << 32 | octets_get32(at + 4));
@@ -91,7 +132,10 @@ static int64_t expiry_s(const struct store_value *v)
 bool console_record_is_live(const struct store_value *v, int64_t now_s)
 {
     const int64_t expires_s = expiry_s(v);
-    return expires_s && expires_s > now_s && expires_s <= now_s + REMAINING_MAX_S;
+    if (!expires_s || expires_s <= now_s)
+        return false;
+    const bool of_browser = is_of_browsers((uint8_t)store_value_bytes(v).p[0]);
+    return expires_s <= now_s + (of_browser ? BROWSER_REMAINING_MAX_S : REMAINING_MAX_S);
 }
 
 int console_record_open(struct arena *a, struct str secret, const struct store_value *v,
@@ -100,12 +144,13 @@ int console_record_open(struct arena *a, struct str secret, const struct store_v
     CLEANUP_BUF struct buf plain = {0};
     struct crypto_aead *cipher = NULL;
     const struct str value = store_value_bytes(v);
-    ASSERT(value.n >= HEADER_BYTES);
+    const struct str clear = clear_part(value);
+    ASSERT(clear.n);
     buf_init(&plain, LIMIT_OBJECT_BYTES);
     int rc = cipher_new(secret, &cipher);
     if (rc == 0)
-        rc = crypto_aead_open(cipher, nonce, str_make(value.p, HEADER_BYTES),
-                              str_make(value.p + HEADER_BYTES, value.n - HEADER_BYTES), &plain);
+        rc = crypto_aead_open(cipher, nonce, clear, str_make(value.p + clear.n, value.n - clear.n),
+                              &plain);
     crypto_aead_free(cipher);
     return rc < 0 ? rc : json_parse(a, buf_str(&plain), NULL, ret_content, NULL);
 }
@@ -119,6 +164,38 @@ static int each_record(struct store *store, bool (*fn)(void *ctx, struct store_v
     store_snapshot_range(snapshot, STR(PREFIX), STR(PREFIX_END), fn, ctx);
     store_snapshot_release(snapshot);
     return 0;
+}
+
+struct browser_visit {
+    int64_t now_s;
+    void (*fn)(void *ctx, const struct console_browser *browser);
+    void *ctx;
+    bool out_of_memory;
+};
+
+static bool visit_browser(void *ctx, struct store_value *v)
+{
+    struct browser_visit *visit = ctx;
+    const struct str clear = clear_part(store_value_bytes(v));
+    CLEANUP_ARENA struct arena a;
+    struct json *label;
+    arena_init(&a, LIMIT_OBJECT_BYTES);
+    if (!console_record_is_live(v, visit->now_s) || !is_of_browsers((uint8_t)clear.p[0]))
+        return true;
+    if (json_parse(&a, str_make(clear.p + LABEL_AT, clear.n - LABEL_AT), NULL, &label, NULL) == 0)
+        visit->fn(visit->ctx, &(struct console_browser){console_record_id(store_value_key(v)),
+                                                        expiry_s(v), label});
+    visit->out_of_memory = a.failed;
+    return !a.failed;
+}
+
+int console_record_each_browser(struct store *store, int64_t now_s,
+                                void (*fn)(void *ctx, const struct console_browser *browser),
+                                void *ctx)
+{
+    struct browser_visit visit = {.now_s = now_s, .fn = fn, .ctx = ctx};
+    const int rc = each_record(store, visit_browser, &visit);
+    return visit.out_of_memory ? -E_NOMEM : rc;
 }
 
 struct records {

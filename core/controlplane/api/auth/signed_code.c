@@ -85,7 +85,7 @@ int signed_code_verify(struct arena *a, struct str token, struct str ca_pem, int
         return -E_UNAUTHORIZED;
     struct json *c = json_new(a, JSON_OBJECT);
     hex_encode(hex, hash, sizeof hash);
-    json_set_i64(a, c, "notAfter", expires_s + (int64_t)CONSOLE_SESSION_HOURS * HOUR_S);
+    json_set_i64(a, c, "notAfter", expires_s + (int64_t)CONSOLE_BROWSER_DAYS * 24 * HOUR_S);
     json_set_cstr(a, c, "user", "kubernetes-admin");
     json_append(a, json_array_at(a, c, "groups"), json_new_cstr(a, "system:masters"));
     json_append(a, json_array_at(a, c, "groups"), json_new_cstr(a, "system:authenticated"));

@@ -55,7 +55,7 @@ export interface RequestOptions {
   body?: object | string | Blob;
   contentType?: string;
   accept?: string;
-  /** In place of the session's token. */
+  /** In place of the session's token; "" for none. */
   bearer?: string;
   /** The caller judges the status, unless that is 401. */
   anyStatus?: boolean;
@@ -87,10 +87,8 @@ export async function responseError(response: Response): Promise<ApiError> {
 /** Throws ApiError unless the status is 2xx. A 401 ends the session. */
 export async function request(path: string, options: RequestOptions = {}): Promise<Response> {
   const { method, body, signal, bearer = token.value } = options;
-  const headers = new Headers({
-    Accept: options.accept ?? "application/json, */*",
-    Authorization: `Bearer ${bearer}`,
-  });
+  const headers = new Headers({ Accept: options.accept ?? "application/json, */*" });
+  if (bearer) headers.set("Authorization", `Bearer ${bearer}`);
   const isJson = body && !(body instanceof Blob);
   const subtype = !isJson ? "octet-stream" : method === "PATCH" ? "merge-patch+json" : "json";
   if (body) headers.set("Content-Type", options.contentType ?? `application/${subtype}`);

@@ -1,11 +1,28 @@
 // Logging in and out, and who the user is.
+
 import { selectedNamespace } from "../router";
+import { tabStore } from "../store";
+import { base64url, loadKey, storeKey } from "./browser-key";
 import { loginMessage, request, requestJson, sleep, toApiError, token } from "./client";
+import { tokenFromProvider } from "./oidc";
 
 const SESSION_PATH = "/console/session";
+export const BROWSERS_PATH = "/console/browsers";
 const SESSION_PREFIX = "keelson-session.";
 const CODE = /keelson-code\.[\w.-]+/;
 const CODE_ATTEMPTS = 30;
+
+const ECDSA = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
+
+/** Until when this login could be remembered; "" if it cannot, or the user has declined. */
+export const rememberOffer = tabStore("keelson.offer");
+
+token.subscribe(() => rememberOffer.set(""));
+
+interface Session {
+  token: string;
+  rememberUntil?: string;
+}
 
 export async function userName(bearer = token.value): Promise<string> {
   const review = await requestJson<{ status: { userInfo: { username: string } } }>(
@@ -44,10 +61,10 @@ async function logIn(bearer: string, namespaceHint: string | null = null): Promi
 }
 
 /** After an installation, the page can be there before the API is. */
-async function redeem(code: string): Promise<string> {
+async function redeem(code: string): Promise<Session> {
   for (let attempt = 1; ; attempt++) {
     try {
-      return (await requestJson<{ token: string }>(SESSION_PATH, { method: "POST", bearer: code })).token;
+      return await requestJson<Session>(SESSION_PATH, { method: "POST", bearer: code });
     } catch (thrown) {
       const error = toApiError(thrown);
       if (error.code === 401) throw new Error("This link has expired or was already used. Get a new one.");
@@ -57,10 +74,16 @@ async function redeem(code: string): Promise<string> {
   }
 }
 
+async function logInByCode(code: string, namespaceHint?: string | null): Promise<void> {
+  const session = await redeem(code);
+  await logIn(session.token, namespaceHint);
+  rememberOffer.set(session.rememberUntil ?? "");
+}
+
 /** With a token, or with any text that has a login code in it. */
 export async function logInByText(text: string): Promise<void> {
   const code = CODE.exec(text)?.[0];
-  await logIn(code ? await redeem(code) : text.trim().replace(/^Bearer\s+/i, ""));
+  await (code ? logInByCode(code) : logIn(text.trim().replace(/^Bearer\s+/i, "")));
 }
 
 /** Uses a login link, if that is the page's address. */
@@ -70,11 +93,74 @@ export async function logInByLink(): Promise<void> {
   if (!code) return;
   history.replaceState(null, "", "#/");
   try {
-    await logIn(await redeem(code), link.get("namespace"));
+    await logInByCode(code, link.get("namespace"));
   } catch (thrown) {
     loginMessage.set(toApiError(thrown).message);
     token.set("");
   }
+}
+
+/** Ends a login at the OpenID Connect issuer, if its response is the page's address. */
+export async function logInByRedirect(): Promise<void> {
+  try {
+    const idToken = await tokenFromProvider();
+    if (idToken) await logIn(idToken);
+  } catch (thrown) {
+    loginMessage.set(toApiError(thrown).message);
+  }
+}
+
+/** Registering ends the session, and the login page then must wait for the key. */
+let registering: Promise<unknown> = Promise.resolve();
+
+/** For its user. One that it was remembered for before is revoked, if this one may do that. */
+export function rememberBrowser(): Promise<void> {
+  const done = (async () => {
+    const former = await loadKey();
+    if (former) await revokeBrowser(former.id).catch(() => undefined); // without its key, it opens nothing
+    await storeKey(); // fails if the browser allows no storage
+    const { privateKey, publicKey } = await crypto.subtle.generateKey(ECDSA, false, ["sign"]);
+    const query = { key: base64url(await crypto.subtle.exportKey("raw", publicKey)) };
+    const { id, secret } = await requestJson<{ id: string; secret: string }>(BROWSERS_PATH, {
+      method: "POST",
+      query,
+    });
+    await storeKey({ id, secret, key: privateKey });
+    token.set("");
+  })();
+  registering = done.catch(() => undefined);
+  return done;
+}
+
+/** Does nothing unless this browser is remembered. */
+export async function logInByKey(): Promise<void> {
+  await registering;
+  const stored = await loadKey();
+  if (!stored) return;
+  try {
+    const { code } = await requestJson<{ code: string }>("/console/challenge", {
+      method: "POST",
+      bearer: stored.secret,
+    });
+    const signature = base64url(await crypto.subtle.sign(ECDSA, stored.key, new TextEncoder().encode(code)));
+    if (token.value) return; // from another tab
+    const session = await requestJson<Session>(SESSION_PATH, {
+      method: "POST",
+      bearer: code,
+      query: { signature },
+    });
+    const namespace = selectedNamespace.value;
+    await logIn(session.token, namespace);
+    if (namespace) selectedNamespace.set(namespace);
+  } catch (thrown) {
+    if (toApiError(thrown).code !== 401) throw thrown;
+    // The key stays, because a server that is behind or cannot reach the issuer refuses it too.
+    loginMessage.set(`This browser is no longer remembered. ${loginMessage.value || "Log in again."}`);
+  }
+}
+
+export function revokeBrowser(id: string, bearer?: string): Promise<unknown> {
+  return request(BROWSERS_PATH, { method: "DELETE", query: { id }, bearer });
 }
 
 const tabs = new BroadcastChannel("keelson.login");
@@ -106,12 +192,17 @@ export function shareLoginWithTabs(): void {
 
 export async function logOut(): Promise<void> {
   const bearer = token.value;
+  const stored = await loadKey();
+  if (stored) await storeKey(); // first, or the login page would use it
   token.set("");
   tellTabs({ type: "logout", bearer });
-  if (!bearer.startsWith(SESSION_PREFIX)) return;
-  await request(SESSION_PATH, { method: "DELETE", bearer }).catch((thrown) =>
-    loginMessage.set(
-      `This tab has forgotten the session, but could not revoke it: ${toApiError(thrown).message}`,
-    ),
-  );
+  // Revoking the browser may have ended the session. One of another user is not found.
+  const report = (thrown: unknown): void => {
+    const { code, message } = toApiError(thrown);
+    if (code !== 401 && code !== 404)
+      loginMessage.set(`This tab has forgotten the session, but could not revoke it: ${message}`);
+  };
+  if (stored) await revokeBrowser(stored.id, bearer).catch(report);
+  if (bearer.startsWith(SESSION_PREFIX))
+    await request(SESSION_PATH, { method: "DELETE", bearer }).catch(report);
 }

@@ -1,20 +1,25 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { loginMessage } from "../api/client";
-import { useTask } from "../api/hooks";
-import { logInByText } from "../api/session";
-import { Failure, Notice, Page } from "../components/basics";
+import { useLoad, useTask } from "../api/hooks";
+import { findProvider, redirectToProvider } from "../api/oidc";
+import { logInByKey, logInByText } from "../api/session";
+import { Failure, LoadErrors, Notice, Page } from "../components/basics";
 import { useStore } from "../store";
 
-export function Login(): VNode {
+export function Login(): VNode | null {
   const message = useStore(loginMessage);
   const [text, setText] = useState("");
   const task = useTask();
+  const byKey = useLoad("", logInByKey);
+  const providers = useLoad("", findProvider);
+  const provider = providers.data;
   const submit = (event: Event): void => {
     event.preventDefault();
     loginMessage.set("");
     void task.run(() => logInByText(text));
   };
+  if (byKey.loading) return null;
   return (
     <main class="login card stack">
       <span class="brand">
@@ -22,6 +27,12 @@ export function Login(): VNode {
       </span>
       <Page title="Log in">
         {message && <Notice severity="warning">{message}</Notice>}
+        <LoadErrors sources={[byKey, providers]} />
+        {provider && (
+          <button type="button" class="primary" onClick={() => task.run(() => redirectToProvider(provider))}>
+            Log in with {new URL(provider.issuer).host}
+          </button>
+        )}
         <p>Run this where you use kubectl, and open the link that it prints:</p>
         <pre class="code">keelson ui</pre>
         <p>With kubectl alone, open the link in the output of this:</p>
@@ -38,7 +49,7 @@ export function Login(): VNode {
             />
           </label>
           <Failure error={task.error} />
-          <button type="submit" class="primary" aria-disabled={task.busy}>
+          <button type="submit" class={provider ? undefined : "primary"} aria-disabled={task.busy}>
             Log in
           </button>
         </form>

@@ -119,6 +119,7 @@ const GROUPS: Record<string, Entry[]> = {
 /** With those that other pages lead to. */
 export const PAGES: Entry[] = [
   ...Object.values(GROUPS).flat(),
+  { path: "browsers", title: "Remembered browsers", view: lazy(() => import("./browsers")) },
   { path: "deploy", title: "Deploy an image", view: lazy(() => import("./deploy")) },
 ];
 

@@ -2,10 +2,10 @@
 import type { VNode } from "preact";
 import { useErrorBoundary, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { outage, useHealthChecks } from "../api/health";
-import { useLoad, useWatch } from "../api/hooks";
+import { useLoad, useTask, useWatch } from "../api/hooks";
 import { namespaces } from "../api/resources";
-import { logOut, userName } from "../api/session";
-import { Age, Notice, Page, Select } from "../components/basics";
+import { logOut, rememberBrowser, rememberOffer, userName } from "../api/session";
+import { Age, Failure, Notice, Page, Select } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
 import { drafts, dropDraft } from "../model/drafts";
 import { href, objectHref, route, selectedNamespace } from "../router";
@@ -82,6 +82,29 @@ function OtherDrafts({ segments }: { segments: string[] }): VNode {
   );
 }
 
+function RememberOffer(): VNode | null {
+  const until = useStore(rememberOffer);
+  const task = useTask();
+  if (!until) return null;
+  return (
+    <div class="card controls offer">
+      <p>Stay logged in on this browser until {until.slice(0, 10)}? Do so only on a device of your own.</p>
+      <button
+        type="button"
+        class="primary"
+        aria-disabled={task.busy}
+        onClick={() => task.run(rememberBrowser)}
+      >
+        Remember this browser
+      </button>
+      <button type="button" onClick={() => rememberOffer.set("")}>
+        Not now
+      </button>
+      <Failure error={task.error} />
+    </div>
+  );
+}
+
 function Content({ segments }: { segments: string[] }): VNode {
   const namespace = useStore(selectedNamespace);
   const [error] = useErrorBoundary(reportError);
@@ -135,6 +158,7 @@ export function Shell(): VNode {
         </div>
         <div class="user">
           <span title={user.data}>{user.data}</span>
+          <a href="#/browsers">Browsers</a>
           <button type="button" onClick={logOut}>
             Log out
           </button>
@@ -142,6 +166,7 @@ export function Shell(): VNode {
       </header>
       <main ref={main} tabIndex={-1}>
         <OutageBanner />
+        <RememberOffer />
         <OtherDrafts segments={segments} />
         <Content key={page} segments={segments} />
       </main>

@@ -9,6 +9,7 @@
 #include "controlplane/api/auth/signing/key_registry.h"
 #include "controlplane/api/problems.h"
 #include "controlplane/api/server.h"
+#include "controlplane/api/status.h"
 #include "lib/base/log.h"
 #include "lib/codec/jwt.h"
 
@@ -39,7 +40,8 @@ struct oidc_wait { /* in the request's arena */
     void (*resume)(struct api_request *r);
     struct share_claim memory;
     uint64_t fetch;            /* the number of the first fetch that began after the request */
-    struct url_request *claim; /* for the distributed claim */
+    struct url_request *claim; /* for the distributed claim, or for tokens */
+    void (*got_tokens)(struct api_request *r, const struct url_result *result);
     struct str distributed;
     struct err failure; /* of the fetch that it waited for */
 };
@@ -169,6 +171,62 @@ static int wait_for_claim(struct oidc_issuer *issuer, struct api_request *r,
     if (url_request_start(r->api->http, &o, &r->oidc_wait->claim, &why) < 0)
         return claim_failed(err, why.text);
     return REQUEST_WAITS;
+}
+
+static struct oidc_issuer *issuer_at(struct oidc_auth *auth, struct str url)
+{
+    for (size_t i = 0; i < auth->count; i++)
+        if (str_is(url, auth->issuers[i].url))
+            return &auth->issuers[i];
+    return NULL;
+}
+
+const struct oidc_keys_status *oidc_auth_status(struct oidc_auth *auth, struct str url)
+{
+    const struct oidc_issuer *issuer = issuer_at(auth, url);
+    return issuer ? oidc_keys_status(issuer->keys) : NULL;
+}
+
+static void got_tokens(void *ctx, const struct url_result *result)
+{
+    struct oidc_wait *w = ctx;
+    struct api_request *r = w->request;
+    w->claim = NULL;
+    request_enter(r);
+    oidc_auth_release(r);
+    w->got_tokens(r, result);
+    request_leave(r);
+}
+
+void oidc_auth_request_tokens(struct api_request *r, struct str url, struct str form,
+                              void (*done)(struct api_request *r, const struct url_result *result))
+{
+    const struct http_header headers[] = {
+        {STR("Content-Type"), STR("application/x-www-form-urlencoded")},
+        {STR("Accept"), STR("application/json")}};
+    struct oidc_issuer *issuer = issuer_at(r->api->oidc, url);
+    struct err err = {0};
+    ASSERT(issuer);
+    int rc = begin_wait(issuer, r, &(struct token_query){.token = form}, &err);
+    if (rc == 0) {
+        const struct url_request_options o = {
+            .method = "POST",
+            .url = str_of(oidc_keys_status(issuer->keys)->token_endpoint),
+            .headers = headers,
+            .header_count = sizeof headers / sizeof *headers,
+            .body = form,
+            .tls = issuer->tls,
+            .deadline_ms = OIDC_REQUEST_MS,
+            .max_body_bytes = (size_t)4 * JWT_MOST,
+            .end = got_tokens,
+            .ctx = r->oidc_wait};
+        r->oidc_wait->got_tokens = done;
+        rc = url_request_start(r->api->http, &o, &r->oidc_wait->claim, &err);
+    }
+    if (rc == -E_TOO_MANY)
+        api_pool_refuse(r, API_POOL_OIDC_BYTES);
+    else if (rc < 0)
+        fail_status(r, 503, "ServiceUnavailable", NULL, "the OIDC issuer: %s", err.text);
 }
 
 /* The response is a bare 401, as upstream's. Only the holder of a genuine token learns more. */

@@ -7,6 +7,8 @@
 
 struct oidc_auth;
 struct oidc_issuer;
+struct oidc_keys_status;
+struct url_result;
 
 /* With the issuers of api.authentication and api.oidc. One that cannot be set up or reached is
  * reported (controlplane/api/problems.h), and affects no other. -E_NOMEM. */
@@ -17,6 +19,12 @@ struct oidc_issuer *oidc_auth_find(struct oidc_auth *auth, struct arena *a, stru
 /* As tokens_verify. */
 int oidc_auth_verify(struct oidc_issuer *issuer, struct api_request *r, const struct token_query *q,
                      struct user *ret_user, struct err *err) MUST_CHECK;
+/* Of the issuer with this URL; NULL if it could not be set up. */
+const struct oidc_keys_status *oidc_auth_status(struct oidc_auth *auth, struct str url);
+/* Posts a form to the token endpoint of an issuer that has one. Either fails the request, or calls
+ * `done` later, which must answer it. */
+void oidc_auth_request_tokens(struct api_request *r, struct str url, struct str form,
+                              void (*done)(struct api_request *r, const struct url_result *result));
 /* Cancels the request's wait, if it has one. */
 void oidc_auth_release(struct api_request *r);
 

@@ -91,11 +91,21 @@ static void got_keys(void *ctx, const struct url_result *result)
     finish(k, REFRESH_MS);
 }
 
+/* False, and "" in ret_url, unless it is an https URL that fits. */
+static bool read_url(const struct json *document, const char *member, char ret_url[HTTP_URL_BYTES])
+{
+    const struct str text = json_path_str(document, member);
+    struct http_url url;
+    const bool valid =
+        http_url_parse(text, &url, NULL) == 0 && url.https && text.n < HTTP_URL_BYTES;
+    STR_MUST_COPY(ret_url, HTTP_URL_BYTES, valid ? text : STR(""));
+    return valid;
+}
+
 static int read_discovery(struct oidc_keys *k, struct str body, struct err *err)
 {
     struct arena a CLEANUP_ARENA = {0};
     struct json *document;
-    struct http_url url;
     arena_init(&a, TREE_BYTES);
     int rc = json_parse(&a, body, NULL, &document, err);
     if (rc < 0)
@@ -104,10 +114,10 @@ static int read_discovery(struct oidc_keys *k, struct str body, struct err *err)
         return err_set(err, E_INVALID,
                        "it names the issuer \"%.200s\", which the configured URL must equal",
                        json_path_cstr(document, "issuer"));
-    const struct str uri = json_path_str(document, "jwks_uri");
-    if (http_url_parse(uri, &url, NULL) < 0 || !url.https || uri.n >= sizeof k->jwks_uri)
+    if (!read_url(document, "jwks_uri", k->jwks_uri))
         return err_set(err, E_INVALID, "its jwks_uri is not an https URL");
-    STR_MUST_COPY(k->jwks_uri, sizeof k->jwks_uri, uri);
+    read_url(document, "authorization_endpoint", k->status.authorization_endpoint);
+    read_url(document, "token_endpoint", k->status.token_endpoint);
     k->discovered_ms = loop_now_ms(k->o.loop);
     return 0;
 }

@@ -27,6 +27,8 @@ struct oidc_keys_options { /* the pointers are kept */
 struct oidc_keys_status {
     uint64_t started, ended; /* numbers of fetches */
     struct err failure;      /* of the last one that ended */
+    /* From the last discovery document; "" unless it has such an https URL. */
+    char authorization_endpoint[HTTP_URL_BYTES], token_endpoint[HTTP_URL_BYTES];
 };
 
 int oidc_keys_new(const struct oidc_keys_options *o, struct oidc_keys **ret_keys) MUST_CHECK;

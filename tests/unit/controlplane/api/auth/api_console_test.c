@@ -1,11 +1,13 @@
 /* Login codes and sessions of the web console: when they end, and how many there can be. */
 #include "../api_fixture.h"
 
+#include "controlplane/api/auth/console_browsers.h"
 #include "controlplane/api/auth/console_login.h"
 #include "controlplane/api/auth/console_record.h"
 #include "controlplane/api/auth/signed_code.h"
 #include "controlplane/api/server.h"
 #include "controlplane/keys/pki.h"
+#include "controlplane/store/format.h"
 
 #define ACCOUNT "/api/v1/namespaces/default/serviceaccounts/default"
 #define NEW_CA  "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"
@@ -232,7 +234,9 @@ static void a_signed_code_needs_the_cas_key_and_works_once(void **state)
     for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++)
         expect(call(f, refused[i], "POST", CONSOLE_SESSION_PATH), 401);
     expect(call(f, good, "GET", "/api"), 401);
-    const struct api_peer session = bearer(f, call(f, good, "POST", CONSOLE_SESSION_PATH), "token");
+    const struct answer *redeemed = call(f, good, "POST", CONSOLE_SESSION_PATH);
+    const struct api_peer session = bearer(f, redeemed, "token");
+    assert_string_equal(at(redeemed, "rememberUntil"), "2027-02-14T08:00:00Z");
     expect(call(f, session, "GET", "/api/v1/secrets"), 200);
     for (int i = 0; i <= CONSOLE_RECORDS_PER_POOL; i++)
         login(f, certificate("kubernetes-admin"));
@@ -242,6 +246,143 @@ static void a_signed_code_needs_the_cas_key_and_works_once(void **state)
     f->api->ca_pem = former;
     pki_ca_done(&ca);
     pki_ca_done(&other);
+}
+
+struct browser {
+    struct pki_ca owner; /* of its key */
+    struct api_peer secret;
+    const char *id;
+};
+
+static const char *encoded(struct fixture *f, const void *bytes, size_t n)
+{
+    char *text = arena_zalloc(&f->arena, base64_encoded_size(n));
+    base64url_encode(text, bytes, n);
+    return text;
+}
+
+static struct answer *register_key(struct fixture *f, struct api_peer session,
+                                   const struct browser *b)
+{
+    enum { POINT_BYTES = 65 };
+    CLEANUP_BUF struct buf der;
+    buf_init(&der, 4096);
+    assert_int_equal(crypto_key_public_der(b->owner.key, &der), 0);
+    const char *point = encoded(f, buf_str(&der).p + buf_len(&der) - POINT_BYTES, POINT_BYTES);
+    return call(f, session, "POST",
+                arena_printf(&f->arena, CONSOLE_BROWSERS_PATH "?key=%s", point));
+}
+
+static struct browser remember(struct fixture *f, struct api_peer session)
+{
+    struct browser b;
+    assert_int_equal(pki_ca_make("browser", NOW_S, &b.owner, NULL), 0);
+    const struct answer *a = register_key(f, session, &b);
+    b.secret = bearer(f, a, "secret");
+    b.id = arena_strdup(&f->arena, at(a, "id"));
+    return b;
+}
+
+static struct api_peer challenge(struct fixture *f, const struct browser *b)
+{
+    return bearer(f, call(f, b->secret, "POST", CONSOLE_CHALLENGE_PATH), "code");
+}
+
+/* The path at which a signed code is redeemed. */
+static const char *sign(struct fixture *f, const struct browser *b, struct api_peer one)
+{
+    uint8_t signature[64];
+    assert_int_equal(
+        crypto_sign(b->owner.key, str_of(one.authorization + strlen("Bearer ")), signature), 0);
+    return arena_printf(&f->arena, CONSOLE_SESSION_PATH "?signature=%s",
+                        encoded(f, signature, sizeof signature));
+}
+
+static struct api_peer come_back(struct fixture *f, const struct browser *b)
+{
+    const struct api_peer one = challenge(f, b);
+    return bearer(f, call(f, one, "POST", sign(f, b, one)), "token");
+}
+
+static void raise_format(struct fixture *f)
+{
+    const char *format = arena_printf(&f->arena, "%u", format_of_gate(GATE_REMEMBERED_BROWSERS));
+    assert_int_equal(node_put(&f->node, STORE_FORMAT_KEY, format), 0);
+}
+
+static struct api_peer lasting(const char *user)
+{
+    struct api_peer peer = certificate(user);
+    peer.cert_not_after_s = NOW_S + 1000 * HOUR_S;
+    return peer;
+}
+
+static void a_remembered_browser_needs_its_key_and_lasts_30_days(void **state)
+{
+    struct fixture *f = *state;
+    const struct api_peer first = login(f, lasting("jane")), late = login(f, lasting("jane"));
+    expect(call(f, first, "POST", CONSOLE_BROWSERS_PATH "?key=AAAA"), 403);
+    raise_format(f);
+    expect(call(f, first, "POST", CONSOLE_BROWSERS_PATH "?key=AAAA"), 400);
+    struct browser b = remember(f, first), other = remember(f, login(f, lasting("joe")));
+    assert_int_equal(status_after(f, first, 0), 401);
+    assert_int_equal(status_after(f, b.secret, 0), 401);
+    expect(call(f, b.secret, "POST", CONSOLE_SESSION_PATH), 401);
+    expect(call(f, late, "POST", CONSOLE_CHALLENGE_PATH), 403);
+    expect(register_key(f, lasting("jane"), &b), 403);
+    const struct api_peer one = challenge(f, &b);
+    expect(call(f, one, "POST", CONSOLE_SESSION_PATH), 401);
+    expect(call(f, one, "POST", sign(f, &other, one)), 401);
+    expect(call(f, one, "POST", sign(f, &b, challenge(f, &b))), 401);
+    const struct api_peer session = bearer(f, call(f, one, "POST", sign(f, &b, one)), "token");
+    expect(call(f, one, "POST", sign(f, &b, one)), 401);
+    expect(register_key(f, session, &b), 403); /* which would extend the 30 days */
+    fixture_freeze(NOW_S + CONSOLE_REMEMBER_MINUTES * 60 + 1);
+    expect(register_key(f, late, &b), 403);
+    fixture_freeze(NOW_S + 30 * 24 * HOUR_S - 1);
+    fixture_pass(f, 61000);
+    const struct api_peer last = come_back(f, &b);
+    assert_int_equal(status_after(f, last, 30 * 24 * HOUR_S - 1), 200);
+    assert_int_equal(status_after(f, last, 30 * 24 * HOUR_S), 401);
+    expect(call(f, b.secret, "POST", CONSOLE_CHALLENGE_PATH), 401);
+    pki_ca_done(&b.owner);
+    pki_ca_done(&other.owner);
+}
+
+static uint32_t listed(struct fixture *f, struct api_peer user)
+{
+    const struct answer *a = call(f, user, "GET", CONSOLE_BROWSERS_PATH);
+    expect(a, 200);
+    return json_count(json_get(a->json, "items"));
+}
+
+static void a_browser_is_listed_and_ends_when_it_or_its_credential_is_revoked(void **state)
+{
+    struct fixture *f = *state;
+    struct api_peer admin = certificate("admin");
+    admin.cert_groups = (const char *const[]){"system:masters", NULL};
+    raise_format(f);
+    struct browser all[] = {
+        remember(f, login(f, certificate("jane"))), remember(f, login(f, certificate("joe"))),
+        remember(f, login(f, account(f))), remember(f, login(f, certificate("ann")))};
+    const struct api_peer jane = come_back(f, &all[0]), joe = come_back(f, &all[1]);
+    const char *of_jane = arena_printf(&f->arena, CONSOLE_BROWSERS_PATH "?id=%s", all[0].id);
+    const char *of_joe = arena_printf(&f->arena, CONSOLE_BROWSERS_PATH "?id=%s", all[1].id);
+    assert_true(listed(f, jane) == 1 && listed(f, certificate("eve")) == 0 &&
+                listed(f, admin) == 4);
+    expect(call(f, joe, "DELETE", of_jane), 404);
+    expect(call(f, certificate("jane"), "DELETE", of_jane), 200);
+    assert_int_equal(status_after(f, jane, 0), 401);
+    assert_int_equal(status_after(f, joe, 0), 200);
+    expect(call(f, admin, "DELETE", of_joe), 200);
+    assert_int_equal(status_after(f, joe, 0), 401);
+    expect(ask(f, "DELETE", ACCOUNT, NULL), 200);
+    assert_int_equal(status_after(f, come_back(f, &all[3]), 0), 200);
+    for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
+        fixture_freeze(NOW_S + (i == 3) * 100 * HOUR_S); /* ann's certificate expires */
+        expect(call(f, all[i].secret, "POST", CONSOLE_CHALLENGE_PATH), 401);
+        pki_ca_done(&all[i].owner);
+    }
 }
 
 static int setup(void **state)
@@ -263,6 +404,8 @@ int main(void)
         T(relayed_streams_close_with_their_service_account),
         T(a_session_survives_a_new_ca_but_not_a_revoked_one),
         T(records_are_bounded_and_the_largest_holder_gives_way),
+        T(a_remembered_browser_needs_its_key_and_lasts_30_days),
+        T(a_browser_is_listed_and_ends_when_it_or_its_credential_is_revoked),
         T(a_signed_code_needs_the_cas_key_and_works_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
