@@ -157,11 +157,12 @@ static int remove_device(const struct replica_job *job)
 }
 
 /* Until the attribute has disappeared, or consists of the characters in `text` (may be NULL). */
-static int wait_for_data_loop(const struct replica_job *job, const char *name, const char *text)
+static int wait_for_loop(const struct replica_job *job, enum replica_file file, const char *name,
+                         const char *text)
 {
     char path[REPLICA_WORD_BYTES], value[REPLICA_WORD_BYTES];
     size_t n;
-    const unsigned number = loop_number(job, REPLICA_DATA);
+    const unsigned number = loop_number(job, file);
     STR_MUST_FORMAT(path, sizeof path, "/sys/block/loop%u/%s", number, name);
     for (int round = 0; round < REPLICA_WAIT_ROUNDS; round++, usleep(REPLICA_WAIT_US)) {
         const int rc = file_read(FILE_HERE, path, value, sizeof value, &n, NULL);
@@ -179,12 +180,14 @@ static int wait_for_data_loop(const struct replica_job *job, const char *name, c
  * log keep it open until DRBD resumes. The metadata is then left as a power cut would leave it. */
 int replica_device_detach(const struct replica_job *job, const struct drbd_status *status)
 {
-    int rc = wait_for_data_loop(job, "inflight", "0 \n");
+    int rc = wait_for_loop(job, REPLICA_DATA, "inflight", "0 \n");
     if (rc == 0 && status->disk != DRBD_DISKLESS)
         rc = replica_host_run(job, NULL, "drbdsetup-84 detach %u --force", job->minor);
-    if (rc < 0 || wait_for_data_loop(job, "loop/offset", NULL) == 0)
+    if (rc < 0 || wait_for_loop(job, REPLICA_DATA, "loop/offset", NULL) == 0)
         return rc;
     err_clear(job->err);
+    if ((rc = wait_for_loop(job, REPLICA_METADATA, "inflight", "0 \n")) < 0)
+        return rc;
     const unsigned metadata = loop_number(job, REPLICA_METADATA);
     return loop_device_disable(metadata) < 0
                ? err_set_errno(job->err, "cannot disable /dev/loop%u", metadata)

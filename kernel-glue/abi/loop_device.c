@@ -85,7 +85,9 @@ int loop_device_disable(unsigned number)
 {
     const struct loop_info64 info = {.lo_flags = LO_FLAGS_AUTOCLEAR, .lo_sizelimit = 512};
     char path[LOOP_DEVICE_PATH_BYTES];
-    return request(loop_device_path(number, path), LOOP_SET_STATUS64, (unsigned long)&info, ENXIO);
+    const int rc =
+        request(loop_device_path(number, path), LOOP_SET_STATUS64, (unsigned long)&info, 0);
+    return rc < 0 && errno == ENXIO ? 0 : rc;
 }
 
 int loop_device_remove(unsigned number)

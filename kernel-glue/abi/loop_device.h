@@ -17,7 +17,8 @@ int loop_device_open_read_only(int file_fd, unsigned block_bytes,
                                char ret_path[LOOP_DEVICE_PATH_BYTES], int *ret_fd) MUST_CHECK;
 /* Takes the present size of its file. */
 int loop_device_grow(unsigned number) MUST_CHECK;
-/* Makes all later requests fail, also those of the kernel itself. 0 also if it has no file. */
+/* Makes all later requests fail, also those of the kernel itself. It waits for those in progress. 0
+ * also if it has no file. */
 int loop_device_disable(unsigned number) MUST_CHECK;
 /* 0 also if there is none. -E_BUSY: it has a file, or is open. */
 int loop_device_remove(unsigned number) MUST_CHECK;

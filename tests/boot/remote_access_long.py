@@ -49,7 +49,7 @@ def the_laptop_reaches_the_api_and_an_ingress(m: Machine) -> None:
     m.launch(m.disk.drive("virtio-blk-pci"))
     m.wait_ready()
     run(m.build / "keelson", "image", "load", "--kubeconfig", m.kubeconfig(), m.archive)
-    m.shell.env.update(KUBECONFIG=str(m.kubeconfig()), IMAGE=IMAGE)
+    m.shell.env.update(KUBECONFIG=str(m.kubeconfig()), IMAGE=IMAGE, NODE="node1")
     m.shell.script("image/demo web web.tar; keelson image load web.tar; kubectl create deployment web --image=demo/web:1\n"
                    "kubectl expose deployment web --port=8080; kubectl create ingress web --rule='/*=web:8080'")
     m.node.apply(pods.pod("laptop", nodeName="node1", container={

@@ -159,8 +159,8 @@ static const char *check_restart(struct write *w)
     for (const struct json *n = json_first(json_path(w->old, "status.nodes")); n; n = n->next)
         if (maintenance_entry_holds(n))
             return arena_printf(w->a,
-                                "field is immutable until %s is back in service: set spec.paused, "
-                                "and wait for that node",
+                                "field is immutable until %s is back in service: wait for it; "
+                                "`keelson upgrade pause` keeps the next node from starting",
                                 json_path_cstr(n, "name"));
     return NULL;
 }
