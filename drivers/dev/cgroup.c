@@ -206,14 +206,33 @@ int dev_cgroup_create(const char *name, int dir_fd, char ret_path[PATH_MAX], int
     return scope ? move_self(*ret_leaf_fd, err) : 0;
 }
 
-/* If a scope's cgroup vanished, systemd might miss that it had become empty, and keep the unit. */
-int dev_cgroup_release(const char *path)
+/* An empty cgroup is also busy if a subordinate ID owns one below it. */
+static int remove_as_caller(int root_fd, const char *path)
+{
+    const int rc = cgroup_remove(root_fd, path);
+    return rc == -E_BUSY && geteuid() != 0 ? -E_PERM : rc;
+}
+
+/* If a scope's cgroup vanished, systemd might miss that it had become empty, and keep the unit.
+ * The user's systemd cannot remove what a subordinate ID owns. */
+static int release(const void *ctx, struct err *err)
 {
     CLEANUP_FD int root_fd = -1;
-    if (str_ends(str_of(path), STR(SCOPE)))
-        return 0;
-    const int rc = cgroup_root_open(&root_fd, NULL);
-    return rc < 0 ? rc : cgroup_remove(root_fd, path);
+    const char *path = ctx;
+    char node[PATH_MAX];
+    const int opened = cgroup_root_open(&root_fd, err);
+    if (opened < 0 || !str_ends(str_of(path), STR(SCOPE)))
+        return opened < 0 ? opened : remove_as_caller(root_fd, path);
+    for (int i = 1; i <= DEV_NODES_MAX; i++)
+        if (str_format(node, sizeof node, "%s/node%d", path, i) &&
+            remove_as_caller(root_fd, node) == -E_PERM && geteuid() != 0)
+            return -E_PERM;
+    return 0;
+}
+
+int dev_cgroup_release(const char *path)
+{
+    return dev_users_call(release, path, &(struct err){0});
 }
 
 int dev_cgroup_end(int dir_fd, struct err *err)

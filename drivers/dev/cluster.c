@@ -1,6 +1,7 @@
 /* The commands' side of a cluster. See lib/port/dev_cluster.h. */
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <signal.h>
 #include <sys/file.h>
 #include <sys/socket.h>
@@ -11,11 +12,14 @@
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/abi/subprocess.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/fd.h"
 #include "lib/port/file.h"
 #include "lib/port/host_cleanup.h"
 
-enum { PASTA_START_MS = 60 * 1000 };
+#define KUBECONFIG_FILE "node1" DEV_DATA_DIR "/admin.kubeconfig"
+
+enum { PASTA_START_MS = 60 * 1000, KUBECONFIG_BYTES = 1024 * 1024, NODE_POLL_MS = 10 };
 
 int dev_lock_directory(const char *path, bool create, bool wait, int *ret_fd, struct err *err)
 {
@@ -96,6 +100,27 @@ int dev_detach(int channel, struct err *err)
     return rc < 0 ? rc : receive(channel, err);
 }
 
+static int copy_kubeconfig(const void *ctx, struct err *err)
+{
+    CLEANUP_BUF struct buf text = {0};
+    CLEANUP_FD int fd = -1;
+    int copy;
+    buf_init(&text, KUBECONFIG_BYTES);
+    if (path_open_in(*(const int *)ctx, KUBECONFIG_FILE, O_RDONLY | O_NONBLOCK, 0, &fd) < 0)
+        return err_set_errno(err, KUBECONFIG_FILE);
+    return fd_read_to_buf(fd, &text, err)
+               ?: file_memory("kubeconfig", buf_str(&text), &copy, err)
+               ?: copy;
+}
+
+int dev_copy_kubeconfig(int dir_fd, int *ret_fd, struct err *err)
+{
+    const int fd = dev_users_call(copy_kubeconfig, &dir_fd, err);
+    if (fd >= 0)
+        *ret_fd = fd;
+    return fd < 0 ? fd : 0;
+}
+
 /* ---- stopping ---- */
 
 /* -1: it does not run. 0: it is outside the caller's PID namespace. */
@@ -113,13 +138,19 @@ bool dev_is_running(int dir_fd)
     return find_launcher(dir_fd) >= 0;
 }
 
+/* The caller closes *ret_pidfd in any case. */
+static bool signal_launcher(int dir_fd, int signal, int *ret_pidfd)
+{
+    const pid_t pid = find_launcher(dir_fd);
+    /* The second look shows that the descriptor is of that process. */
+    return pid > 0 && process_pidfd(pid, ret_pidfd) == 0 && find_launcher(dir_fd) == pid &&
+           process_signal(*ret_pidfd, signal) == 0;
+}
+
 int dev_stop(int dir_fd, bool orderly, struct err *err)
 {
     CLEANUP_FD int pidfd = -1;
-    const pid_t pid = find_launcher(dir_fd);
-    /* The second look shows that the descriptor is of that process. */
-    if (pid > 0 && process_pidfd(pid, &pidfd) == 0 && find_launcher(dir_fd) == pid &&
-        process_signal(pidfd, orderly ? SIGTERM : SIGKILL) == 0)
+    if (signal_launcher(dir_fd, orderly ? SIGTERM : SIGKILL, &pidfd))
         (void)!fd_wait_readable(pidfd, orderly ? 2 * DEV_STOP_MS : DEV_STOP_MS);
     const int rc = dev_cgroup_end(dir_fd, err);
     if (rc == 0 && dev_is_running(dir_fd))
@@ -139,7 +170,7 @@ static int erase(const void *ctx, void *result)
     for (const char *name; list && rc == 0 && (name = path_next_name(list));) {
         struct stat st;
         if (path_stat_cached(dir_fd, name, &st) == 0 && S_ISDIR(st.st_mode))
-            rc = dev_users_enter(err);
+            rc = dev_users_enter(false, err);
         if (rc == 0 && !cstr_eq(name, DEV_DELETED_FILE))
             rc = host_remove_path(dir_fd, name, err);
     }
@@ -154,4 +185,61 @@ int dev_erase(int dir_fd, struct err *err)
     struct err why;
     const int status = subprocess_call(&f, &why, sizeof why, err);
     return status > 0 ? err_set(err, why.code ? why.code : E_IO, "%s", why.text) : status;
+}
+
+/* ---- single nodes ---- */
+
+struct dev_marks dev_marks_of(unsigned index)
+{
+    struct dev_marks m;
+    STR_MUST_FORMAT(m.stopping, sizeof m.stopping, "node%u.stopping", index + 1);
+    STR_MUST_FORMAT(m.stopped, sizeof m.stopped, "node%u.stopped", index + 1);
+    return m;
+}
+
+int dev_marks_remove(int dir_fd, unsigned index, struct err *err)
+{
+    const struct dev_marks m = dev_marks_of(index);
+    return host_remove_path(dir_fd, m.stopping, err) ?: host_remove_path(dir_fd, m.stopped, err);
+}
+
+bool dev_node_is_stopped(int dir_fd, unsigned index)
+{
+    const struct dev_marks m = dev_marks_of(index);
+    return file_exists(dir_fd, m.stopping) || file_exists(dir_fd, m.stopped);
+}
+
+static int announce_marks(int dir_fd, struct err *err)
+{
+    CLEANUP_FD int pidfd = -1;
+    return signal_launcher(dir_fd, SIGUSR1, &pidfd)
+               ? 0
+               : err_set(err, E_BUSY, "use the container or the user that started the cluster");
+}
+
+int dev_node_start(int dir_fd, unsigned index, struct err *err)
+{
+    if (!dev_node_is_stopped(dir_fd, index))
+        return 0;
+    return dev_marks_remove(dir_fd, index, err) ?: announce_marks(dir_fd, err);
+}
+
+int dev_node_stop(int dir_fd, unsigned index, struct err *err)
+{
+    CLEANUP_FD int fd = -1;
+    const struct dev_marks m = dev_marks_of(index);
+    if (path_open_in(dir_fd, m.stopping, O_WRONLY | O_CREAT, 0600, &fd) < 0)
+        return err_set_errno(err, "cannot create %s", m.stopping);
+    int rc = announce_marks(dir_fd, err);
+    for (int waited_ms = 0; rc == 0 && file_exists(dir_fd, m.stopping); waited_ms += NODE_POLL_MS) {
+        if (waited_ms >= DEV_STOP_MS)
+            rc = err_set(err, E_TIMEOUT,
+                         "node%u does not stop; if an earlier version started the cluster, stop "
+                         "and start all of it first",
+                         index + 1);
+        poll(NULL, 0, NODE_POLL_MS);
+    }
+    if (rc < 0)
+        (void)!dev_node_start(dir_fd, index, &(struct err){0});
+    return rc;
 }

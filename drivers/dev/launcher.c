@@ -4,6 +4,8 @@
  *   attached   `up` waits. The exit of a child, or of `up`, ends the cluster.
  *   detached   A child that exits is restarted; for a node, that is a reboot.
  *   stopping   After SIGTERM. It exits once the nodes have, or after DEV_STOP_MS.
+ *
+ * After SIGUSR1 it looks for the files that keep single nodes stopped.
  */
 #include <fcntl.h>
 #include <poll.h>
@@ -18,6 +20,7 @@
 
 #include "drivers/dev/dev_int.h"
 #include "drivers/runtime/cgroup.h"
+#include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/abi/subprocess.h"
@@ -37,10 +40,11 @@ struct child {
     pid_t pid;          /* 0: not running; -1: pasta, once it has detached itself */
     int64_t due_ms;     /* of its next start; 0: none */
     int64_t started_ms; /* of its last one */
+    bool held;          /* a node that the user has stopped */
     struct backoff backoff;
 };
 
-enum { LOCK_CHECK_MS = 5000 };
+enum { FILES_CHECK_MS = 2000 };
 
 struct launcher {
     int lock_fd;
@@ -53,6 +57,7 @@ struct launcher {
     struct dev_network network;
     struct child children[CHILDREN_MAX];
     size_t child_count;
+    uint64_t files_stamp;
 };
 
 static int64_t now_ms(void)
@@ -92,6 +97,8 @@ static int run_child(const struct launcher *l, size_t index, struct err *err)
     const struct dev_network *n = &l->network;
     dup2(l->children[index].log_fd, 2);
     process_set_name(l->children[index].name);
+    if (caps_ids(0, 0) < 0)
+        return err_set_errno(err, "cannot become root of the user namespace");
     if (index == PASTA)
         return dev_pasta_exec(n->router_fd, err);
     if (index == INWARD)
@@ -187,7 +194,7 @@ static int reap_children(struct launcher *l, struct err *err)
         struct child *c = find_child(l, pid);
         const bool has_detached = c == &l->children[PASTA] && c->pid == pid && status == 0;
         c->pid = has_detached ? -1 : 0;
-        if (has_detached || l->stop_due_ms)
+        if (has_detached || c->held || l->stop_due_ms)
             continue;
         if (l->channel >= 0)
             return explain_exit(l, c, status, err);
@@ -218,8 +225,41 @@ static int add_children(struct launcher *l, int dir_fd, struct err *err)
         if (path_open_in(dir_fd, c->log_file, O_WRONLY | O_CREAT | O_TRUNC | O_APPEND, 0600,
                          &c->log_fd) < 0)
             return err_set_errno(err, "cannot create %s/%s", l->plan->dir, c->log_file);
+        const int rc = dev_marks_remove(dir_fd, (unsigned)(i - FIRST_NODE), err);
+        if (rc < 0)
+            return rc;
     }
     return 0;
+}
+
+/* The node loses its link first, as in a power cut. Otherwise its namespace, which stays, would
+ * still respond and forward. */
+static void follow_marks(struct launcher *l, int dir_fd, unsigned index)
+{
+    struct child *c = &l->children[FIRST_NODE + index];
+    const struct dev_marks m = dev_marks_of(index);
+    const bool held = dev_node_is_stopped(dir_fd, index);
+    struct err err = {0};
+    if (held != c->held) {
+        log_info("%s %s on request", held ? "stopping" : "starting", c->name);
+        if (dev_network_connect(&l->network, index, !held, &err) < 0)
+            log_err("%s: %s", c->name, err.text);
+        c->held = held;
+        c->due_ms = held || c->pid ? 0 : now_ms();
+    }
+    if (held && c->pid)
+        kill(c->pid, SIGKILL);
+    else if (file_exists(dir_fd, m.stopping) && file_rename(dir_fd, m.stopping, m.stopped) < 0)
+        log_err("cannot rename %s", m.stopping);
+}
+
+static void follow_host_files(struct launcher *l)
+{
+    const uint64_t stamp = dev_files_stamp();
+    struct err err = {0};
+    if (stamp != l->files_stamp && dev_files_update(l->plan, &err) < 0)
+        log_err("%s", err.text);
+    l->files_stamp = stamp;
 }
 
 /* ---- the launcher ---- */
@@ -241,7 +281,11 @@ static int take_signal(struct launcher *l, struct err *err)
         l->stop_due_ms = now_ms() + DEV_STOP_MS;
         signal_nodes(l, SIGPWR);
     }
-    return reap_children(l, err);
+    const int rc = reap_children(l, err);
+    CLEANUP_FD const int dir_fd = open(l->plan->dir, O_PATH | O_CLOEXEC);
+    for (unsigned i = 0; dir_fd >= 0 && i < l->plan->nodes; i++)
+        follow_marks(l, dir_fd, i);
+    return rc;
 }
 
 static int take_request(struct launcher *l, struct err *err)
@@ -262,7 +306,7 @@ static int time_to_wait_ms(const struct launcher *l)
         if (l->children[i].due_ms && (!due_ms || l->children[i].due_ms < due_ms))
             due_ms = l->children[i].due_ms;
     const int64_t left_ms = due_ms - now_ms();
-    return !due_ms ? LOCK_CHECK_MS : left_ms > 0 ? (int)left_ms : 0;
+    return !due_ms ? FILES_CHECK_MS : left_ms > 0 ? (int)left_ms : 0;
 }
 
 /* No command could find the cluster any more. */
@@ -284,6 +328,8 @@ static int supervise(struct launcher *l, struct err *err)
             rc = take_request(l, err);
         if (rc == 0 && directory_is_deleted(l))
             rc = err_set(err, E_NOT_FOUND, "the cluster's directory was deleted");
+        if (rc == 0 && l->channel < 0)
+            follow_host_files(l);
         if (rc == 0)
             rc = start_due_children(l, err);
         if (rc == 0 && l->channel >= 0 && l->detaching && l->children[PASTA].pid < 0) {
@@ -309,13 +355,15 @@ static int launcher_main(const struct dev_launch *launch, int cgroup_fd)
     struct launcher l = {.plan = launch->plan,
                          .listeners = launch->listeners,
                          .channel = launch->channel,
-                         .cgroup_fd = cgroup_fd};
+                         .cgroup_fd = cgroup_fd,
+                         .files_stamp = dev_files_stamp()};
     struct err err = {0};
     sigset_t signals;
     process_set_name("launcher");
     sigemptyset(&signals);
     sigaddset(&signals, SIGCHLD);
     sigaddset(&signals, SIGTERM);
+    sigaddset(&signals, SIGUSR1);
     sigprocmask(SIG_BLOCK, &signals, NULL);
     l.signal_fd = signalfd(-1, &signals, SFD_CLOEXEC);
     int rc =
@@ -365,7 +413,7 @@ int dev_watcher_main(const void *ctx)
     if (rc == 0)
         rc = dev_cgroup_create(launch->plan->name, launch->dir_fd, cgroup, &cgroup_fd, &leaf_fd,
                                &err);
-    if (rc == 0 && (rc = dev_users_enter(&err)) == 0 &&
+    if (rc == 0 && (rc = dev_users_enter(launch->plan->keep_id, &err)) == 0 &&
         process_clone(PROCESS_NEW_PID, leaf_fd, &pid, &pidfd) < 0)
         rc = err_set_errno(&err, "cannot create a PID namespace");
     if (rc < 0) {

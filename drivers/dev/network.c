@@ -196,11 +196,11 @@ static int add_node(const struct dev_plan *plan, struct dev_network *n, unsigned
     CLEANUP_FD int own = -1;
     struct err *err = &n->err;
     char name[LINK_NAME_BYTES];
-    int port, rc = namespace_create(&n->node_fds[index], &own, err);
+    int *port = &n->node_links[index], rc = namespace_create(&n->node_fds[index], &own, err);
     STR_MUST_FORMAT(name, sizeof name, "node%u", index + 1);
     if (rc < 0 || (rc = route_veth_make(router, name, n->node_fds[index], "eth0", 0, err)) < 0 ||
-        (rc = link_start(router, name, &port, err)) < 0 ||
-        (rc = route_link_master(router, port, bridge, err)) < 0 ||
+        (rc = link_start(router, name, port, err)) < 0 ||
+        (rc = route_link_master(router, *port, bridge, err)) < 0 ||
         (rc = link_configure(own, "eth0", dev_node_address(index, 0), in_network(1, 0), err)) < 0)
         return rc;
     return add_host_ports(n, &plan->host_ports, dev_loopback(0));
@@ -210,12 +210,11 @@ static int create_all(const void *ctx, void *result)
 {
     const struct dev_plan *plan = ctx;
     struct dev_network *n = result;
-    CLEANUP_FD int router = -1;
-    int bridge = 0, rc = namespace_create(&n->router_fd, &router, &n->err);
+    int bridge = 0, rc = namespace_create(&n->router_fd, &n->netlink_fd, &n->err);
     if (rc == 0)
-        rc = set_up_router(plan, n, router, &bridge);
+        rc = set_up_router(plan, n, n->netlink_fd, &bridge);
     for (unsigned i = 0; rc == 0 && i < plan->nodes; i++)
-        rc = add_node(plan, n, i, router, bridge);
+        rc = add_node(plan, n, i, n->netlink_fd, bridge);
     return rc < 0;
 }
 
@@ -230,4 +229,11 @@ int dev_network_create(const struct dev_plan *plan, struct dev_network *network,
     if (network->err.code)
         return err_set(err, network->err.code, "cannot set up the network: %s", network->err.text);
     return status > 0 ? -E_IO : status;
+}
+
+int dev_network_connect(const struct dev_network *network, unsigned index, bool connected,
+                        struct err *err)
+{
+    const int fd = network->netlink_fd, link = network->node_links[index];
+    return connected ? route_link_up(fd, link, err) : route_link_down(fd, link, err);
 }

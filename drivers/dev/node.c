@@ -11,11 +11,7 @@
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/abi/subprocess.h"
 #include "lib/base/str_buffer.h"
-#include "lib/port/crypto.h"
-#include "lib/port/fd.h"
-#include "lib/port/file.h"
 
-#define CONFIG_FILE   "/etc/keelson/keelson.yaml"
 #define COUNT(array)  (sizeof(array) / sizeof(array)[0])
 #define NO_PRIVILEGES (MOUNT_NO_SUID | MOUNT_NO_DEV | MOUNT_NO_EXEC)
 
@@ -29,7 +25,6 @@ static const struct file_system {
     {"/sys", "sysfs", {NULL}, NO_PRIVILEGES | MOUNT_READ_ONLY},
     {"/sys/fs/cgroup", "cgroup2", {NULL}, NO_PRIVILEGES},
     {"/run", "tmpfs", {"mode=755"}, MOUNT_NO_SUID | MOUNT_NO_DEV},
-    {"/tmp", "tmpfs", {"mode=1777"}, MOUNT_NO_SUID | MOUNT_NO_DEV},
     {"/dev", "tmpfs", {"mode=755"}, MOUNT_NO_SUID},
     {"/dev/pts", "devpts", {"mode=620", "ptmxmode=666"}, MOUNT_NO_SUID | MOUNT_NO_EXEC},
     {"/dev/shm", "tmpfs", {"mode=1777"}, MOUNT_NO_SUID | MOUNT_NO_DEV},
@@ -37,8 +32,7 @@ static const struct file_system {
 };
 
 /* Those that the host lacks are left out. */
-static const char *const read_only[] = {"/usr",   "/bin",       "/sbin",           "/lib",
-                                        "/lib64", "/etc/hosts", "/etc/os-release", FILE_CA_BUNDLES};
+static const char *const read_only[] = {"/usr", "/bin", "/sbin", "/lib", "/lib64"};
 static const char *const devices[] = {"/dev/null",    "/dev/zero", "/dev/full", "/dev/random",
                                       "/dev/urandom", "/dev/tty",  "/dev/fuse", "/dev/net/tun"};
 
@@ -96,35 +90,6 @@ static int mount_all(int root, const struct dev_plan *plan, struct err *err)
     return rc;
 }
 
-/* Not synced: each start writes them again. */
-static int put_file(int root, const char *path, mode_t mode, struct str text, struct err *err)
-{
-    CLEANUP_FD int made = -1, fd = -1;
-    if (path_make_file(root, path, mode, &made) < 0 ||
-        path_open_in(root, path, O_WRONLY | O_TRUNC, 0, &fd) < 0)
-        return err_set_errno(err, "cannot write %s", path);
-    return fd_write_all(fd, text, err);
-}
-
-static int put_files(int root, const struct dev_plan *plan, unsigned index, struct err *err)
-{
-    CLEANUP_BUF struct buf resolver = {0};
-    CLEANUP_FD int existing = -1;
-    uint8_t id[16];
-    char id_text[2 * sizeof id + 1];
-    buf_init(&resolver, 64 * 1024);
-    for (int i = 1; i <= DEV_NAME_SERVERS; i++)
-        buf_printf(&resolver, "nameserver " DEV_NETWORK "%d\n", i);
-    buf_puts(&resolver, plan->resolver_settings);
-    crypto_random(id, sizeof id);
-    hex_encode(id_text, id, sizeof id);
-    const char *config = index ? plan->worker_config : plan->control_config;
-    int rc = put_file(root, CONFIG_FILE, 0600, str_of(config), err);
-    if (rc == 0 && path_open_in(root, "/etc/machine-id", O_PATH, 0, &existing) < 0)
-        rc = put_file(root, "/etc/machine-id", 0644, str_of(id_text), err);
-    return rc < 0 ? rc : put_file(root, "/etc/resolv.conf", 0644, buf_str(&resolver), err);
-}
-
 static int enter_root(const struct dev_plan *plan, unsigned index, const char *name,
                       struct err *err)
 {
@@ -133,7 +98,7 @@ static int enter_root(const struct dev_plan *plan, unsigned index, const char *n
         path_make_dirs(cluster, name, 0755, 0, 0, &dir) < 0 || mount_clone(dir, false, &root) < 0 ||
         mount_attach(root, dir) < 0)
         return err_set_errno(err, "cannot mount %s/%s", plan->dir, name);
-    int rc = put_files(root, plan, index, err);
+    int rc = dev_files_write(root, plan, index, err);
     if (rc < 0 || (rc = mount_all(root, plan, err)) < 0)
         return rc;
     /* Shared, as storage drivers need it. The mounts remain slaves of the host's. */
@@ -160,9 +125,14 @@ int dev_node_exec(const struct dev_plan *plan, unsigned index, int network_fd, s
     char name[16], listen[32];
     STR_MUST_FORMAT(name, sizeof name, "node%u", index + 1);
     STR_MUST_FORMAT(listen, sizeof listen, "--listen=0.0.0.0:%d", DEV_API_PORT);
-    const char *const argv[] = {
-        "keelson", "run", "--data", DEV_DATA_DIR, "--config", CONFIG_FILE, index ? NULL : listen,
-        NULL};
+    const char *const argv[] = {"keelson",
+                                "run",
+                                "--data",
+                                DEV_DATA_DIR,
+                                "--config",
+                                DEV_CONFIG_FILE,
+                                index ? NULL : listen,
+                                NULL};
     if (process_enter(network_fd, PROCESS_NEW_NET) < 0 ||
         process_unshare(PROCESS_NEW_CGROUP | PROCESS_NEW_UTS | PROCESS_NEW_IPC) < 0 ||
         sethostname(name, strlen(name)) < 0)

@@ -1,4 +1,5 @@
-/* Forwards TCP connections and UDP datagrams between network namespaces, without looking at them.
+/* Forwards TCP connections and UDP datagrams between network namespaces, without looking at them,
+ * except for DNS queries for the host's name.
  * A socket stays in the namespace where it was made, so the listeners can be in any. */
 #include <netinet/in.h>
 
@@ -248,6 +249,16 @@ static struct flow *flow_get(const struct port *p, const struct net_addr *client
     return flow_new(p, client, &server);
 }
 
+static bool respond_for_host(const struct port *p, const struct net_addr *client, struct str query)
+{
+    CLEANUP_BUF struct buf out = {0};
+    buf_init(&out, BUFFER_BYTES);
+    if (p->forward->to.family || !p->relay->plan->respond_for_host(query, &out))
+        return false;
+    p->relay->net->send_to(NULL, p->watch.fd, buf_str(&out).p, buf_len(&out), client);
+    return true;
+}
+
 static void on_datagram(void *ctx, unsigned events)
 {
     const struct port *p = ctx;
@@ -255,8 +266,10 @@ static void on_datagram(void *ctx, unsigned events)
     NOT_ZEROED char bytes[BUFFER_BYTES];
     struct net_addr client;
     const ssize_t n = net->recv_from(NULL, p->watch.fd, bytes, sizeof bytes, &client);
-    struct flow *f = n < 0 ? NULL : flow_get(p, &client);
     (void)events;
+    if (n < 0 || respond_for_host(p, &client, str_make(bytes, (size_t)n)))
+        return;
+    struct flow *f = flow_get(p, &client);
     if (!f)
         return;
     net->write(NULL, f->watch.fd, bytes, (size_t)n);

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "drivers/image/unpack_int.h"
+#include "kernel-glue/abi/own_users.h"
 
 /* File capabilities, ACLs and what users put there. Overlay's own would forge whiteouts and redirects;
  * trusted.* and other security.* mean this machine's policies, not the image's. */
@@ -50,13 +51,18 @@ static int set_xattrs(int fd, const struct tar_entry *e, struct err *err)
     return 0;
 }
 
+static int owner_failed(const struct tar_entry *e, struct err *err)
+{
+    return own_users_explain(err, err_set_errno(err, "cannot set the owner %u:%u", (unsigned)e->uid, (unsigned)e->gid));
+}
+
 int unpack_attributes(struct unpack *u, int fd, const struct tar_entry *e, struct err *err)
 {
     if (u->o->bare)
         return 0;
     /* In this order: changing the owner clears set-id bits and capabilities, and an ACL changes the mode. */
     if (fchown(fd, e->uid, e->gid) < 0)
-        return err_set_errno(err, "cannot set the owner");
+        return owner_failed(e, err);
     int rc = u->o->volume ? set_volume_xattrs(u, fd, e, err) : set_xattrs(fd, e, err);
     if (rc == 0 && fchmod(fd, e->mode) < 0)
         return err_set_errno(err, "cannot set the mode");
@@ -72,7 +78,7 @@ int unpack_attributes_at(int dir_fd, const char *name, const struct tar_entry *e
 {
     const struct timespec times[2] = {{e->mtime_s, e->mtime_ns}, {e->mtime_s, e->mtime_ns}};
     if (fchownat(dir_fd, name, e->uid, e->gid, AT_SYMLINK_NOFOLLOW) < 0)
-        return err_set_errno(err, "cannot set the owner");
+        return owner_failed(e, err);
     if (e->type != TAR_SYMLINK && fchmodat(dir_fd, name, e->mode, 0) < 0)
         return err_set_errno(err, "cannot set the mode");
     if (utimensat(dir_fd, name, times, AT_SYMLINK_NOFOLLOW) < 0 && errno != EINVAL)

@@ -16,6 +16,7 @@
 #include "drivers/launch/users.h"
 #include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/mount.h"
+#include "kernel-glue/abi/own_users.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/abi/seccomp.h"
@@ -128,7 +129,7 @@ static int set_rights(const struct launch *l, const struct users_identity *who, 
     if (caps_bound(p->bounding) < 0 || caps_keep() < 0)
         return err_set_errno(err, "bounding capabilities");
     if (set_user(who) < 0)
-        return err_set_errno(err, "user %u:%u", who->uid, who->gid);
+        return own_users_explain(err, err_set_errno(err, "user %u:%u", who->uid, who->gid));
     if (!(p->flags & PLAN_STANDALONE))
         process_die_with_parent(); /* the change of user has cleared it */
     if (p->flags & PLAN_NO_NEW_PRIVS && process_no_new_privs() < 0)

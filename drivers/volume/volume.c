@@ -14,6 +14,7 @@
 #include "drivers/volume/links.h"
 #include "drivers/volume/resolve.h"
 #include "kernel-glue/abi/mount.h"
+#include "kernel-glue/abi/own_users.h"
 #include "kernel-glue/abi/path.h"
 
 enum { NAME_BYTES = 256 };
@@ -102,7 +103,7 @@ static int empty_dir(int volumes, const struct runtime_volume *v, struct err *er
         return rc;
     const mode_t mode = v->kind == RUNTIME_VOLUME_EMPTY_DIR_MEMORY ? 01777 : 0777; /* as tmpfs makes it */
     if (is_empty(dir) && give_group(dir, v->fs_group, mode) < 0) /* once in use, its mode is the pod's */
-        rc = err_set_errno(err, "volume %s: group", v->name);
+        rc = own_users_explain(err, err_set_errno(err, "volume %s: group", v->name));
     close(dir);
     return rc;
 }
@@ -137,7 +138,7 @@ static int write_one(int dir, const struct runtime_file *f, int64_t group, struc
     ssize_t n = f->content.n ? write(fd, f->content.p, f->content.n) : 0;
     mode_t mode = (f->mode & 0777) | (group >= 0 ? 0440 : 0); /* what fsGroup adds to files that are read only */
     if (n != (ssize_t)f->content.n || fchown(fd, f->uid, group >= 0 ? (gid_t)group : (gid_t)-1) < 0 || fchmod(fd, mode) < 0)
-        rc = err_set_errno(err, "volume file %s", f->path);
+        rc = own_users_explain(err, err_set_errno(err, "volume file %s", f->path));
     close(fd);
     return rc;
 }
@@ -205,7 +206,7 @@ static int replace(int volume, const char *old, const struct runtime_volume *v, 
     if ((rc = make_dir(volume, name, 0755, &dir, err)) < 0)
         return rc;
     if (give_group(dir, v->fs_group, 0755) < 0) /* first, so that subdirectories inherit setgid */
-        rc = err_set_errno(err, "volume %s", v->name);
+        rc = own_users_explain(err, err_set_errno(err, "volume %s", v->name));
     else
         rc = write_all(dir, v, progress, err);
     close(dir);

@@ -50,3 +50,13 @@ int workstation_run(const struct workstation_program *p, struct buf *out, struct
     const int status = subprocess_run(&s, out, &why);
     return status ? err_set(err, why.code == E_IO ? E_INVALID : why.code, "%s", why.text) : 0;
 }
+
+int workstation_run_into(const char *const *argv, int fd, struct err *err)
+{
+    const struct subprocess s = {
+        .argv = argv,
+        .streams = {SUBPROCESS_NULL, fd < 0 ? SUBPROCESS_NULL : fd, fd < 0 ? SUBPROCESS_NULL : 2}};
+    pid_t pid;
+    const int status = subprocess_start(&s, &pid, err) ?: subprocess_wait(pid, argv[0], 0, err);
+    return status > 0 ? -E_IO : status;
+}

@@ -1,6 +1,7 @@
 /* See own_users.h, and user_namespaces(7) for the files. */
 #include "kernel-glue/abi/own_users.h"
 
+#include <errno.h>
 #include <linux/capability.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -60,6 +61,17 @@ int own_users_check(struct err *err)
         str_starts(str_make(text, n), STR("deny")))
         return err_set(err, E_PERM, "this user namespace denies setgroups");
     return 0;
+}
+
+int own_users_explain(struct err *err, int rc)
+{
+    if (errno != EINVAL || !err)
+        return rc;
+    const struct err before = *err;
+    return err_set(err, -rc,
+                   "%s (if the node runs in a user namespace, an ID is not mapped: use a lower "
+                   "one, or enlarge the ranges in /etc/subuid and /etc/subgid)",
+                   before.text);
 }
 
 uint32_t own_users_translate(uint32_t id)

@@ -20,6 +20,9 @@ enum { OWN_USERS_FIRST = 2000000000, OWN_USERS_FIRST_LOW = 65300, OWN_USERS_COUN
 bool own_users_are_mapped(uint32_t first, uint32_t count);
 /* 0 if each process can have its own user. Otherwise -E_PERM, and `err` says what is missing. */
 int own_users_check(struct err *err) MUST_CHECK;
+/* After err_set_errno for a call that sets users or groups: explains the EINVAL of an ID that is
+ * not mapped. Returns rc. */
+int own_users_explain(struct err *err, int rc);
 /* The ID that stands for this one here. IDs of other ranges are returned unchanged. */
 uint32_t own_users_translate(uint32_t id);
 

@@ -40,9 +40,19 @@ def the_cluster_starts_again_with_its_app_and_is_deleted(t: Terminal) -> None:
     assert " stopped " in said and "v1\n" in said, said
 
 
-def an_image_is_piped_into_three_nodes(t: Terminal) -> None:
+def an_image_is_loaded_into_three_nodes(t: Terminal) -> None:
     said = t.run(PAGE, "Several nodes, your images and your files")
     assert all(f"node{n}: docker.io/library/busybox:latest" in said for n in (1, 2, 3)), said
+
+
+def a_node_stops_and_starts(t: Terminal) -> None:
+    said = t.run(PAGE, "Rehearse a node failure")
+    assert "Stopped node2" in said and "are Ready" in said, said
+
+
+def a_file_sets_the_service_cidr(t: Terminal) -> None:
+    said = t.run(PAGE, "Configure the nodes")
+    assert " 172.21.0.1 " in said, said
 
 
 def nothing_is_left(t: Terminal) -> None:
@@ -58,7 +68,7 @@ def main() -> int:
     host.serve_public_registry()
     dev_host.serve_names(dev_host.STUB, {"registry.test": dev_host.OUTSIDE})
     status = steps.run([a_user_gets_from_the_binary_to_a_deployment_that_responds, the_cluster_starts_again_with_its_app_and_is_deleted,
-                        an_image_is_piped_into_three_nodes, nothing_is_left], Terminal(host))
+                        an_image_is_loaded_into_three_nodes, a_node_stops_and_starts, a_file_sets_the_service_cidr, nothing_is_left], Terminal(host))
     host.user.print_logs()
     return status
 

@@ -39,12 +39,21 @@ int access_write_kubeconfig(struct session *s, const char *path, const char *use
 /* Puts the credential into the files that the session's user and cluster came from. */
 int access_update_kubeconfig(struct session *s, const struct access_credential *credential,
                              bool with_ca, struct err *err) MUST_CHECK;
-/* Gives a kubeconfig file, which may be missing, a cluster, a user and a context of this name, and
- * makes that the current one. Its other entries stay. */
-int access_add_context(struct arena *a, const char *path, const char *name, const char *server,
-                       const struct access_credential *credential, struct err *err) MUST_CHECK;
-/* Removes these. A file without them is not written. */
-int access_remove_context(struct arena *a, const char *path, const char *name,
+
+/* A cluster, a user and a context of one name. A file's entries of that name are these only if the
+ * server has one of the ports. */
+struct access_context {
+    const char *name;
+    const struct json *ports; /* numbers: the server's current port, and its former ones */
+};
+
+/* Puts them into a kubeconfig file, which may be missing, and makes the context the current one.
+ * Other entries of that name are renamed, with a warning. "-": prints a new file. */
+int access_add_context(struct arena *a, const char *path, const struct access_context *context,
+                       const char *server, const struct access_credential *credential,
+                       struct err *err) MUST_CHECK;
+/* A file without them is not written. */
+int access_remove_context(struct arena *a, const char *path, const struct access_context *context,
                           struct err *err) MUST_CHECK;
 
 #endif

@@ -1,4 +1,5 @@
 /* Writes and updates kubeconfig files. See access.h. */
+#include <stdlib.h>
 #include <sys/stat.h>
 
 #include "cmd/cli/access.h"
@@ -143,55 +144,118 @@ int access_update_kubeconfig(struct session *s, const struct access_credential *
     return rc < 0 ? rc : update_entry(s->arena, &s->config.user, true, credential, err);
 }
 
-static bool remove_entries(struct json *root, const char *name)
+/* ---- the entries of an access_context ---- */
+
+static const char *const lists[] = {"clusters", "users", "contexts", NULL};
+
+/* ret_index may be NULL. */
+static struct json *find_entry(const struct json *root, const char *list, const char *name,
+                               uint32_t *ret_index)
 {
-    static const char *const lists[] = {"clusters", "users", "contexts"};
-    bool changed = cstr_eq(json_path_cstr(root, "current-context"), name) &&
-                   json_remove(root, "current-context");
-    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
-        struct json *list = json_get(root, lists[i]);
-        uint32_t index = 0;
-        for (const struct json *e = json_first(list); e; e = e->next, index++)
-            if (cstr_eq(json_path_cstr(e, "name"), name)) {
-                json_remove_at(list, index);
-                changed = true;
-                break;
-            }
-    }
-    return changed;
+    uint32_t index = 0;
+    struct json *e = json_first(json_get(root, list));
+    for (; e && !cstr_eq(json_path_cstr(e, "name"), name); e = e->next)
+        index++;
+    if (ret_index)
+        *ret_index = index;
+    return e;
 }
 
-int access_add_context(struct arena *a, const char *path, const char *name, const char *server,
-                       const struct access_credential *credential, struct err *err)
+static bool has_entries(const struct json *root, const char *name)
 {
+    const char *const *list = lists;
+    while (*list && !find_entry(root, *list, name, NULL))
+        list++;
+    return *list;
+}
+
+static bool has_own_entries(const struct json *root, const struct access_context *c)
+{
+    const struct json *cluster = find_entry(root, "clusters", c->name, NULL);
+    const char *colon = strrchr(json_path_cstr(cluster, "cluster.server"), ':');
+    const long port = colon ? strtol(colon + 1, NULL, 10) : -1;
+    const struct json *own = json_first(c->ports);
+    while (own && json_i64(own, 0) != port)
+        own = own->next;
+    return own;
+}
+
+static void replace_name(struct arena *a, struct json *object, const char *key, const char *from,
+                         const char *to)
+{
+    if (cstr_eq(json_cstr(json_get(object, key)), from))
+        json_set_cstr(a, object, key, to);
+}
+
+/* Returns the new name, which is free. */
+static const char *rename_entries(struct arena *a, struct json *root, const char *name)
+{
+    const char *other = name;
+    for (unsigned n = 1; other && has_entries(root, other); n++)
+        other = arena_printf(a, "%s.%u", name, n);
+    for (const char *const *list = lists; *list; list++)
+        for (struct json *e = json_first(json_get(root, *list)); e; e = e->next) {
+            replace_name(a, e, "name", name, other);
+            replace_name(a, json_get(e, "context"), "cluster", name, other);
+            replace_name(a, json_get(e, "context"), "user", name, other);
+        }
+    return other;
+}
+
+/* An existing one keeps what its owner has added. */
+static struct json *entry_at(struct arena *a, struct json *root, const char *list,
+                             const char *member, const char *name)
+{
+    struct json *entry = find_entry(root, list, name, NULL);
+    return entry ? json_object_at(a, entry, member) : add_entry(a, root, list, member, name);
+}
+
+int access_add_context(struct arena *a, const char *path, const struct access_context *context,
+                       const char *server, const struct access_credential *credential,
+                       struct err *err)
+{
+    const char *name = context->name, *renamed = NULL;
     struct json *root = NULL;
-    const int rc = file_exists(FILE_HERE, path) ? read_for_update(a, path, &root, err) : 0;
+    const bool exists = !cstr_eq(path, "-") && file_exists(FILE_HERE, path);
+    int rc = exists ? read_for_update(a, path, &root, err) : 0;
     if (rc < 0)
         return rc;
     root = root ? root : json_new(a, JSON_OBJECT);
     json_set_cstr(a, root, "apiVersion", "v1");
     json_set_cstr(a, root, "kind", "Config");
-    struct str namespace = {0};
-    for (const struct json *e = json_first(json_get(root, "contexts")); e; e = e->next)
-        if (cstr_eq(json_path_cstr(e, "name"), name))
-    namespace = json_path_str(e, "context.namespace");
-    remove_entries(root, name);
-    struct json *cluster = add_entry(a, root, "clusters", "cluster", name);
+    if (has_entries(root, name) && !has_own_entries(root, context))
+        renamed = rename_entries(a, root, name);
+    struct json *cluster = entry_at(a, root, "clusters", "cluster", name);
     json_set_cstr(a, cluster, "server", server);
     embed(a, cluster, "certificate-authority", credential->ca);
-    embed_user(a, add_entry(a, root, "users", "user", name), credential);
-    struct json *context = add_entry(a, root, "contexts", "context", name);
-    json_set_cstr(a, context, "cluster", name);
-    json_set_cstr(a, context, "user", name);
-    if (namespace.n)
-        json_set_str(a, context, "namespace", namespace);
+    embed_user(a, entry_at(a, root, "users", "user", name), credential);
+    struct json *entry = entry_at(a, root, "contexts", "context", name);
+    json_set_cstr(a, entry, "cluster", name);
+    json_set_cstr(a, entry, "user", name);
     json_set_cstr(a, root, "current-context", name);
-    return write_yaml(a, path, root, err);
+    if ((rc = write_yaml(a, path, root, err)) == 0 && renamed)
+        terminal_line(stderr, "Warning: %s had entries %s for another cluster. They are now %s.",
+                      path, name, renamed);
+    return rc;
 }
 
-int access_remove_context(struct arena *a, const char *path, const char *name, struct err *err)
+int access_remove_context(struct arena *a, const char *path, const struct access_context *context,
+                          struct err *err)
 {
     struct json *root = NULL;
+    uint32_t index;
     const int rc = is_regular_file(path) ? read_for_update(a, path, &root, err) : 0;
-    return rc == 0 && remove_entries(root, name) ? write_yaml(a, path, root, err) : rc;
+    if (rc < 0 || !has_entries(root, context->name))
+        return rc;
+    if (!has_own_entries(root, context)) {
+        terminal_line(stderr, "Warning: %s keeps its entries %s, which are for another cluster.",
+                      path, context->name);
+        return 0;
+    }
+    if (cstr_eq(json_path_cstr(root, "current-context"), context->name))
+        json_remove(root, "current-context");
+    for (const char *const *list = lists; *list; list++)
+        if (find_entry(root, *list, context->name, &index))
+            json_remove_at(json_get(root, *list), index);
+    return write_yaml(a, path, root, err);
 }

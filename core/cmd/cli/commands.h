@@ -19,6 +19,8 @@ int access_prepare_recovery_main(const struct args *a);
 int access_recover_main(const struct args *a);
 int dev_up_main(const struct args *a);
 int dev_stop_main(const struct args *a);
+int dev_start_main(const struct args *a);
+int dev_kubeconfig_main(const struct args *a);
 int dev_down_main(const struct args *a);
 int dev_list_main(const struct args *a);
 int health_main(const struct args *a);

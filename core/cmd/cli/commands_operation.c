@@ -147,10 +147,12 @@ const struct cli_command cli_operation_commands[] = {
 
     {.name = "image", .summary = "Load, list and remove nodes' container images"},
     {.name = "image load", .main = image_load_main, .cluster = true,
-     .arguments = "ARCHIVE",
-     .summary = "Import an OCI or Docker image archive on the nodes",
-     .details = "The image gets the name that it has in the archive.",
-     .examples = "keelson image load shop.tar\n"
+     .arguments = "ARCHIVE...",
+     .summary = "Import images from archives, Docker or Podman on the nodes",
+     .details = "An ARCHIVE is an OCI or Docker archive, or, if there is no such file, the name of "
+                "an image in Docker or else Podman. The image gets the name that it has there.",
+     .examples = "keelson image load shop.tar db.tar\n"
+                 "keelson image load shop:1.0\n"
                  "docker save shop:1.0 | keelson image load - --node node1",
      .manual = "install/air-gap.md",
      .flags = CLI_FLAGS({FLAG_NODE, "NODE,...", "Only on these nodes (default: all)"})},

@@ -1,8 +1,9 @@
 /*
  * `keelson dev`: disposable clusters on this host. lib/port/dev_cluster.h runs them.
  *
- *   dev.c            stop, down and list
+ *   dev.c            stop, start, kubeconfig, down and list
  *   dev_up.c         up
+ *   dev_config.c     the nodes' keelson.yaml
  *   dev_settings.c   a cluster's directory, flags and cluster.json
  *   dev_wait.c       waits until a cluster can be used
  *
@@ -12,16 +13,20 @@
 #ifndef CLI_DEV_H
 #define CLI_DEV_H
 
+#include "cmd/cli/access.h"
 #include "cmd/cli/session.h"
 #include "lib/port/dev_cluster.h"
+
+enum { DEV_TIMEOUT_MS = 2 * 60 * 1000 };
 
 struct dev_cluster {
     struct arena *arena;
     const char *name, *context;
     const char *dir;
     int dir_fd; /* -1, or the locked directory */
-    /* {nodes, publish, hostPorts, mountSource, mountTarget, moreMounts, apiPort, kubeconfigs},
-     * where the ports are the flags' text. NULL: the cluster does not exist. */
+    /* {nodes, publish, hostPorts, mountSource, mountTarget, moreMounts, keepId, config, apiPort,
+     * formerApiPorts, kubeconfigs}, where the ports are the flags' text. NULL: the cluster does not
+     * exist. */
     struct json *settings;
 };
 
@@ -47,12 +52,30 @@ void dev_cluster_close(struct dev_cluster *c);
 /* [HOST-PORT:]CLUSTER-PORT[/tcp|/udp], separated by commas. */
 int dev_parse_ports(const char *text, struct dev_ports *ret_ports, struct err *err) MUST_CHECK;
 
+/* The keys of --config, or none for "". */
+int dev_config_read(struct arena *a, const char *path, struct json **ret_keys,
+                    struct err *err) MUST_CHECK;
+/* The text for node1, or with a token for the workers. keys may be NULL. */
+int dev_config_format(struct arena *a, const struct json *keys, const char *token,
+                      const char **ret_text, struct err *err) MUST_CHECK;
+
+struct access_context dev_cluster_context(const struct dev_cluster *c);
+/* Opens the session as the cluster's administrator, without a request. -E_NOT_FOUND: node1 has not
+ * written its kubeconfig yet. */
+int dev_session_open(const struct dev_cluster *c, struct session *s, struct err *err) MUST_CHECK;
+/* Puts that session's credential into a kubeconfig; see access_add_context. */
+int dev_add_context(const struct dev_cluster *c, const struct session *s, const char *path,
+                    struct err *err) MUST_CHECK;
+
+/* The directory in which a kubeconfig is replaced. NULL: out of memory. */
+const char *dev_kubeconfig_directory(struct arena *a, const char *path);
 /* Locks the directory of a kubeconfig against other clusters' commands. */
 int dev_lock_kubeconfig(struct arena *a, const char *path, bool create, int *ret_fd,
                         struct err *err) MUST_CHECK;
 
-/* Opens the session as the cluster's administrator, and returns once every node is Ready and pods
- * can be created. channel: of dev_start, with the workers' token; -1 for a running cluster. */
+/* Opens the session as the cluster's administrator, and returns once every node that is not stopped
+ * is Ready and pods can be created. channel: of dev_start, with the workers' token; -1 for a
+ * running cluster. */
 int dev_wait(const struct dev_cluster *c, struct session *s, int channel, const char *token,
              int64_t timeout_ms, struct err *err) MUST_CHECK;
 

@@ -1,4 +1,5 @@
 /* A cluster's directory and settings. See dev.h. */
+#include <limits.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -81,7 +82,7 @@ int dev_cluster_open(struct dev_cluster *c, struct arena *a, const char *name, e
     int rc = dev_home(a, &home, err);
     if (rc < 0)
         return rc;
-    c->context = arena_printf(a, "keelson-dev-%s", name);
+    c->context = arena_printf(a, DEV_CONTEXT_PREFIX "%s", name);
     c->dir = arena_printf(a, "%s/%s", home, name);
     if (!c->context || !c->dir)
         return err_set(err, E_NOMEM, "out of memory");
@@ -161,11 +162,36 @@ int dev_parse_ports(const char *text, struct dev_ports *ret_ports, struct err *e
     return 0;
 }
 
+struct access_context dev_cluster_context(const struct dev_cluster *c)
+{
+    struct json *ports = json_new(c->arena, JSON_ARRAY);
+    json_append(c->arena, ports, json_new_i64(c->arena, json_path_i64(c->settings, "apiPort", 0)));
+    for (const struct json *e = json_first(json_get(c->settings, "formerApiPorts")); e; e = e->next)
+        json_append(c->arena, ports, json_clone(c->arena, e));
+    return (struct access_context){c->context, ports};
+}
+
+int dev_add_context(const struct dev_cluster *c, const struct session *s, const char *path,
+                    struct err *err)
+{
+    const struct kubeconfig *config = &s->config;
+    const struct access_credential credential = {config->ca_pem, config->cert_pem, config->key_pem};
+    const struct access_context context = dev_cluster_context(c);
+    return access_add_context(c->arena, path, &context, config->server, &credential, err);
+}
+
+const char *dev_kubeconfig_directory(struct arena *a, const char *path)
+{
+    char target[PATH_MAX];
+    path = realpath(path, target) ?: path;
+    const char *slash = strrchr(path, '/');
+    return slash ? arena_strndup(a, path, (size_t)(slash - path) + 1) : ".";
+}
+
 int dev_lock_kubeconfig(struct arena *a, const char *path, bool create, int *ret_fd,
                         struct err *err)
 {
-    const char *slash = strrchr(path, '/');
-    const char *dir = slash ? arena_strndup(a, path, (size_t)(slash - path) + 1) : ".";
+    const char *dir = dev_kubeconfig_directory(a, path);
     return dir ? dev_lock_directory(dir, create, true, ret_fd, err)
                : err_set(err, E_NOMEM, "out of memory");
 }

@@ -11,13 +11,12 @@
 #include "cmd/cli/input.h"
 #include "cmd/cli/token.h"
 #include "cmd/cli/ui.h"
+#include "lib/net/dns.h"
 #include "lib/net/resolve_config.h"
 #include "lib/port/fd.h"
 #include "lib/port/file.h"
 
-#define FIRST_NODE_API DEV_NETWORK "11:6443"
-
-enum { TIMEOUT_MS = 2 * 60 * 1000, DNS_PORT = 53, RESOLV_CONF_BYTES = 1024 * 1024 };
+enum { DNS_PORT = 53, HOST_NAME_TTL_S = 60, RESOLV_CONF_BYTES = 1024 * 1024 };
 
 struct up {
     struct session session;
@@ -133,12 +132,24 @@ static int take_nodes(struct up *u, const char *text, struct err *err)
     return 0;
 }
 
+static int take_config(struct up *u, const char *path, struct err *err)
+{
+    struct json *keys;
+    const int rc = dev_config_read(u->session.arena, path, &keys, err);
+    if (rc == 0)
+        json_set(u->session.arena, u->given, "config", keys);
+    return rc;
+}
+
 /* The file that decides the current context: the first of $KUBECONFIG that exists. */
 static int choose_kubeconfig(struct up *u, const char *flag, struct err *err)
 {
     struct arena *a = u->session.arena;
     const char *home = getenv("HOME"), *path = flag && flag[0] ? flag : NULL;
     char here[PATH_MAX];
+    if (cstr_eq(flag, "-"))
+        return err_set(err, E_INVALID,
+                       "--kubeconfig takes a file; to print one, run: keelson dev kubeconfig");
     for (struct str rest = str_of(path ? NULL : getenv("KUBECONFIG")), one;
          str_split(&rest, ':', &one);) {
         const char *name = one.n ? arena_str(a, one).p : NULL;
@@ -192,13 +203,33 @@ static struct net_addr name_server(unsigned index)
     return server;
 }
 
-static const char *resolver_settings(struct arena *a)
+static void resolver_settings(struct buf *out)
 {
     struct resolve_config c;
     read_resolv_conf(&c);
-    const char *text = c.search[0] ? arena_printf(a, "search %s\n", c.search) : "";
+    if (c.search[0])
+        buf_printf(out, "search %s\n", c.search);
     resolve_config_done(&c);
-    return text;
+}
+
+/* Also with a search domain behind the name, so that the lookup works offline. */
+static bool respond_for_host(struct str query, struct buf *out)
+{
+    struct dns_record record = {.type = DNS_A, .ttl_s = HOST_NAME_TTL_S};
+    struct dns_query q;
+    if (dns_query_parse(query, &q) < 0 ||
+        net_addr_parse(STR(DEV_NETWORK "1"), false, &record.addr) < 0)
+        return false;
+    const bool exact = cstr_eq(q.name, DEV_HOST_NAME);
+    if (!exact && !str_starts(str_of(q.name), STR(DEV_HOST_NAME ".")))
+        return false;
+    const struct dns_answer response = {.rcode = exact ? DNS_NOERROR : DNS_NXDOMAIN,
+                                        .authoritative = true,
+                                        .recursion_available = true,
+                                        .records = &record,
+                                        .record_count = exact && q.type == DNS_A};
+    dns_answer_write(out, &q, &response, DNS_UDP_PLAIN);
+    return !out->failed;
 }
 
 /* ---- starting ---- */
@@ -232,6 +263,11 @@ static int apply_flags(struct up *u, bool running, struct err *err)
                            "the cluster %s exists with --nodes %d; to replace it, first run: "
                            "keelson dev down %s",
                            c->name, (int)json_i64(former, 0), c->name);
+        if (exists && str_is(m->key, "keepId"))
+            return err_set(err, E_CONFLICT,
+                           "the cluster %s exists without --keep-id; to replace it, first run: "
+                           "keelson dev down %s",
+                           c->name, c->name);
         if (running)
             return err_set(err, E_CONFLICT,
                            "the cluster %s runs with other flags; first run: keelson dev stop %s",
@@ -249,15 +285,13 @@ static int apply_flags(struct up *u, bool running, struct err *err)
 static int make_plan(const struct dev_cluster *c, const char *token, struct dev_plan *plan,
                      struct err *err)
 {
-    *plan = (struct dev_plan){
-        .name = c->name,
-        .dir = c->dir,
-        .nodes = (unsigned)json_path_i64(c->settings, "nodes", 1),
-        .control_config = "endpoint: " FIRST_NODE_API "\nnetwork: {mdns: false}\n",
-        .worker_config = arena_printf(
-            c->arena, "join: {endpoints: [\"" FIRST_NODE_API "\"], token: \"%s\"}\n", token),
-        .resolver_settings = resolver_settings(c->arena),
-        .name_server = name_server};
+    *plan = (struct dev_plan){.name = c->name,
+                              .dir = c->dir,
+                              .nodes = (unsigned)json_path_i64(c->settings, "nodes", 1),
+                              .keep_id = json_path_i64(c->settings, "keepId", 0),
+                              .resolver_settings = resolver_settings,
+                              .respond_for_host = respond_for_host,
+                              .name_server = name_server};
     for (uint32_t i = 0; i < DEV_MOUNTS_MAX; i++) {
         const struct json *mount =
             i ? json_at(json_get(c->settings, "moreMounts"), i - 1) : c->settings;
@@ -267,7 +301,12 @@ static int make_plan(const struct dev_cluster *c, const char *token, struct dev_
             return err_set(err, E_NOT_FOUND, "%s is missing: create it, or start with --mount ''",
                            source);
     }
-    const int rc = dev_parse_ports(json_path_cstr(c->settings, "publish"), &plan->published, err);
+    const struct json *keys = json_get(c->settings, "config");
+    int rc = dev_config_format(c->arena, keys, NULL, &plan->control_config, err);
+    if (rc == 0 && plan->nodes > 1)
+        rc = dev_config_format(c->arena, keys, token, &plan->worker_config, err);
+    if (rc == 0)
+        rc = dev_parse_ports(json_path_cstr(c->settings, "publish"), &plan->published, err);
     return rc < 0
                ? rc
                : dev_parse_ports(json_path_cstr(c->settings, "hostPorts"), &plan->host_ports, err);
@@ -282,6 +321,9 @@ static int launch(struct dev_cluster *c, const char *token, int *ret_channel, st
     if (rc < 0 || (rc = dev_stop(c->dir_fd, false, err)) < 0 ||
         (rc = dev_listen(&plan.published, api_port, &listeners, err)) < 0)
         return rc;
+    if (api_port && api_port != listeners.api_port)
+        json_append(c->arena, json_array_at(c->arena, c->settings, "formerApiPorts"),
+                    json_new_i64(c->arena, api_port));
     json_set_i64(c->arena, c->settings, "apiPort", listeners.api_port);
     if ((rc = dev_cluster_save(c, err)) == 0)
         rc = dev_start(&plan, c->dir_fd, &listeners, ret_channel, err);
@@ -291,13 +333,10 @@ static int launch(struct dev_cluster *c, const char *token, int *ret_channel, st
 
 static int add_context(struct up *u, struct err *err)
 {
-    const struct kubeconfig *config = &u->session.config;
-    const struct access_credential credential = {config->ca_pem, config->cert_pem, config->key_pem};
     struct arena *a = u->session.arena;
     int lock = -1, rc = dev_lock_kubeconfig(a, u->kubeconfig, true, &lock, err);
     if (rc == 0)
-        rc = access_add_context(a, u->kubeconfig, u->cluster.context, config->server, &credential,
-                                err);
+        rc = dev_add_context(&u->cluster, &u->session, u->kubeconfig, err);
     fd_close(lock);
     return rc < 0 ? err_wrap(err, rc, "cannot update the kubeconfig") : 0;
 }
@@ -325,6 +364,8 @@ static int start(struct up *u, struct err *err)
 static int select_running(struct up *u, struct err *err)
 {
     int rc = dev_cluster_save(&u->cluster, err);
+    for (unsigned i = 0; rc == 0 && i < DEV_NODES_MAX; i++)
+        rc = dev_node_start(u->cluster.dir_fd, i, err);
     if (rc < 0 || (rc = dev_wait(&u->cluster, &u->session, -1, NULL, u->timeout_ms, err)) < 0)
         return rc;
     return add_context(u, err);
@@ -333,7 +374,7 @@ static int select_running(struct up *u, struct err *err)
 /* Updating it would wait for the lock that `up` holds. */
 static bool is_in_own_directory(const struct dev_cluster *c, const char *path)
 {
-    const char *parent = arena_strndup(c->arena, path, (size_t)(strrchr(path, '/') + 1 - path));
+    const char *parent = dev_kubeconfig_directory(c->arena, path);
     struct stat own, other;
     return parent && stat(parent, &other) == 0 && fstat(c->dir_fd, &own) == 0 &&
            own.st_dev == other.st_dev && own.st_ino == other.st_ino;
@@ -363,18 +404,21 @@ int dev_up_main(const struct args *a)
 {
     const char *name = dev_take_name(a), *nodes = a->flags[FLAG_NODES];
     const char *publish = a->flags[FLAG_PUBLISH], *host_ports = a->flags[FLAG_HOST_PORT];
-    const char *kubeconfig = a->flags[FLAG_KUBECONFIG];
+    const char *kubeconfig = a->flags[FLAG_KUBECONFIG], *config = a->flags[FLAG_CONFIG];
     struct up u = {.cluster.dir_fd = -1,
-                   .timeout_ms = args_duration_ms(a, FLAG_TIMEOUT, TIMEOUT_MS)};
+                   .timeout_ms = args_duration_ms(a, FLAG_TIMEOUT, DEV_TIMEOUT_MS)};
     struct err err = {0};
     if (!name)
         return 2;
     session_init(&u.session, &(struct args){0});
     u.given = json_new(u.session.arena, JSON_OBJECT);
+    if (a->flags[FLAG_KEEP_ID])
+        json_set_i64(u.session.arena, u.given, "keepId", 1);
     if ((nodes && take_nodes(&u, nodes, &err) < 0) ||
         (publish && take_ports(&u, "publish", publish, &err) < 0) ||
         (host_ports && take_ports(&u, "hostPorts", host_ports, &err) < 0) ||
-        take_mounts(&u, a->uses, &err) < 0 || choose_kubeconfig(&u, kubeconfig, &err) < 0) {
+        (config && take_config(&u, config, &err) < 0) || take_mounts(&u, a->uses, &err) < 0 ||
+        choose_kubeconfig(&u, kubeconfig, &err) < 0) {
         session_finish(&u.session, 0, &err);
         return args_error(a, "%s", err.text);
     }

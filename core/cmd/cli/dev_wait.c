@@ -5,7 +5,7 @@
 #include "cmd/cli/dev.h"
 #include "cmd/cli/node.h"
 #include "cmd/cli/token.h"
-#include "lib/port/file.h"
+#include "lib/port/fd.h"
 
 enum {
     PAUSE_MIN_MS = 3,
@@ -30,6 +30,18 @@ static int64_t now_ms(void)
     return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
 }
 
+static int pause_for(const struct wait *w, const char *reason, struct err *err)
+{
+    const int64_t waited_ms = now_ms() - w->began_ms;
+    const int64_t pause_ms = PAUSE_MIN_MS + waited_ms / PAUSE_SHARE;
+    if (w->timeout_ms && waited_ms >= w->timeout_ms)
+        return err_set(err, E_TIMEOUT, "timed out: %s; the logs are in %s", reason,
+                       w->cluster->dir);
+    if (waited_ms > QUIET_MS)
+        progress_update(&w->session->progress, "%s", reason);
+    return dev_watch(w->channel, pause_ms < PAUSE_MAX_MS ? (int)pause_ms : PAUSE_MAX_MS, err);
+}
+
 /* check fails with the reason for as long as its condition does not hold. */
 static int wait_until(const struct wait *w,
                       int (*check)(struct session *s, const char *name, struct err *err),
@@ -48,21 +60,8 @@ static int wait_until(const struct wait *w,
         arena_clear(&round);
         if (rc == 0)
             return 0;
-        const int64_t waited_ms = now_ms() - w->began_ms;
-        const int64_t pause_ms = PAUSE_MIN_MS + waited_ms / PAUSE_SHARE;
-        if (w->timeout_ms && waited_ms >= w->timeout_ms)
-            return err_set(err, E_TIMEOUT, "timed out: %s; the logs are in %s", why.text,
-                           w->cluster->dir);
-        if (waited_ms > QUIET_MS)
-            progress_update(&s->progress, "%s", why.text);
-        rc = dev_watch(w->channel, pause_ms < PAUSE_MAX_MS ? (int)pause_ms : PAUSE_MAX_MS, err);
+        rc = pause_for(w, why.text, err);
     }
-}
-
-static int has_kubeconfig(struct session *s, const char *path, struct err *err)
-{
-    (void)s;
-    return file_exists(FILE_HERE, path) ? 0 : err_set(err, E_AGAIN, "node1 is starting");
 }
 
 static int responds(struct session *s, const char *path, struct err *err)
@@ -95,22 +94,33 @@ static int is_ready(struct session *s, const char *name, struct err *err)
     return responds(s, session_path(s, "/api/v1/nodes/", name, "/proxy/healthz"), err);
 }
 
-static int open_session(const struct wait *w, struct err *err)
+int dev_session_open(const struct dev_cluster *c, struct session *s, struct err *err)
 {
-    struct session *s = w->session;
-    const struct dev_cluster *c = w->cluster;
+    int fd, rc = dev_copy_kubeconfig(c->dir_fd, &fd, err);
+    if (rc < 0)
+        return rc;
     s->flags = (struct kubeconfig_flags){
-        .kubeconfig = arena_printf(c->arena, "%s/node1" DEV_DATA_DIR "/admin.kubeconfig", c->dir),
+        .kubeconfig = arena_printf(c->arena, "/proc/self/fd/%d", fd),
         .server = arena_printf(c->arena, "https://127.0.0.1:%d",
                                (int)json_path_i64(c->settings, "apiPort", 0))};
     s->request_timeout_ms = REQUEST_TIMEOUT_MS;
-    int rc = wait_until(w, has_kubeconfig, s->flags.server ? s->flags.kubeconfig : NULL, err);
-    if (rc < 0 || (rc = session_open(s, err)) < 0)
-        return rc;
+    rc = c->arena->failed ? err_set(err, E_NOMEM, "out of memory") : session_open(s, err);
+    fd_close(fd);
+    if (rc < 0)
+        return err_wrap(err, rc, "the kubeconfig of node1");
     /* A pod can write that file, so it must not name a program or a proxy for the host. */
     s->config.proxy_url = "";
     session_use_certificate(s, s->config.ca_pem, s->config.cert_pem, s->config.key_pem);
     return 0;
+}
+
+static int open_session(const struct wait *w, struct err *err)
+{
+    int rc;
+    while ((rc = dev_session_open(w->cluster, w->session, err)) == -E_NOT_FOUND)
+        if ((rc = pause_for(w, "node1 is starting", err)) < 0)
+            break;
+    return rc;
 }
 
 static int start_workers(const struct wait *w, const char *token, struct err *err)
@@ -134,7 +144,8 @@ int dev_wait(const struct dev_cluster *c, struct session *s, int channel, const 
     if (rc == 0 && channel >= 0 && nodes > 1)
         rc = start_workers(&w, token, err);
     for (int i = 1; rc == 0 && i <= nodes; i++)
-        rc = wait_until(&w, is_ready, arena_printf(c->arena, "node%d", i), err);
+        if (!dev_node_is_stopped(c->dir_fd, (unsigned)i - 1))
+            rc = wait_until(&w, is_ready, arena_printf(c->arena, "node%d", i), err);
     if (rc == 0)
         rc = wait_until(&w, responds, "/api/v1/namespaces/default/serviceaccounts/default", err);
     progress_clear(&s->progress);

@@ -54,6 +54,7 @@
     X(JOIN, "join", 0, false)                                         \
     X(JOIN_ROLE, "join-role", 0, false)                               \
     X(KEEP_CONFIGURATION, "keep-configuration", 0, false)             \
+    X(KEEP_ID, "keep-id", 0, false)                                   \
     X(KEY, "key", 0, true)                                            \
     X(KUBECONFIG, "kubeconfig", 0, false)                             \
     X(LISTEN, "listen", 0, true)                                      \

@@ -1,4 +1,4 @@
-/* `keelson image load`: an archive of images into the nodes' image stores, through the API. */
+/* `keelson image load`: archives of images into the nodes' image stores, through the API. */
 #include <unistd.h>
 
 #include "cmd/cli/commands.h"
@@ -6,6 +6,7 @@
 #include "cmd/cli/session.h"
 #include "cmd/cli/spool.h"
 #include "lib/port/fd.h"
+#include "lib/port/file.h"
 
 static int load_into(struct session *s, const char *node, const struct session_upload *upload,
                      struct err *err)
@@ -86,19 +87,71 @@ static const struct json *named_nodes(struct arena *a, const char *names)
     return nodes;
 }
 
-static int load(struct session *s, const char *node, const char *archive, struct err *err)
+static int load_archive(struct session *s, const char *node, const struct session_upload *upload,
+                        struct err *err)
 {
     const struct json *nodes = named_nodes(s->arena, node);
-    struct session_upload upload;
-    int rc = input_open(archive, &upload.fd, &upload.size_bytes, err);
+    if (json_count(nodes) == 1)
+        return load_into(s, node, upload, err);
+    const int rc = node ? 0 : session_get_nodes(s, &nodes, err);
     if (rc < 0)
         return rc;
-    if (json_count(nodes) == 1)
-        rc = load_into(s, node, &upload, err);
-    else if (node || (rc = session_get_nodes(s, &nodes, err)) == 0)
-        rc = json_count(nodes) > 1 && upload.size_bytes < 0
-                 ? load_through_copy(s, nodes, upload.fd, err)
-                 : load_into_each(s, nodes, &upload, err);
+    return json_count(nodes) > 1 && upload->size_bytes < 0
+               ? load_through_copy(s, nodes, upload->fd, err)
+               : load_into_each(s, nodes, upload, err);
+}
+
+static bool is_image_name(const char *word)
+{
+    static const char *const endings[] = {".tar", ".tgz", ".gz", ".zst"};
+    for (size_t i = 0; i < sizeof endings / sizeof endings[0]; i++)
+        if (str_ends(str_of(word), str_of(endings[i])))
+            return false;
+    return !strchr("-./", word[0]) && !file_exists(FILE_HERE, word);
+}
+
+/* From the first engine that has it. Without a tag, Docker would save all of the name's tags. */
+static int save_image(struct arena *a, const char *word, int fd, struct err *err)
+{
+    static const char *const engines[] = {"docker", "podman"};
+    const bool tagged = strchr(strrchr(word, '/') ?: word, ':');
+    const char *name = tagged ? word : arena_printf(a, "%s:latest", word);
+    if (!name)
+        return err_set(err, E_NOMEM, "out of memory");
+    for (size_t i = 0; i < sizeof engines / sizeof engines[0]; i++)
+        if (workstation_run_into((const char *[]){engines[i], "image", "inspect", name, NULL}, -1,
+                                 err) == 0)
+            return workstation_run_into((const char *[]){engines[i], "save", name, NULL}, fd, err);
+    return err_set(err, E_NOT_FOUND,
+                   "%s: no such file, and neither Docker nor Podman shows an image %s; see: docker "
+                   "image ls, or podman image ls",
+                   word, name);
+}
+
+static int load_named(struct session *s, const char *node, const char *word, struct err *err)
+{
+    struct workstation_output copy;
+    char name[PATH_MAX];
+    int rc = spool_open_plain(&copy, name, err);
+    if (rc < 0)
+        return rc;
+    if ((rc = save_image(s->arena, word, copy.fd, err)) == 0 && lseek(copy.fd, 0, SEEK_SET) < 0)
+        rc = err_set_errno(err, "cannot read the archive");
+    if (rc == 0)
+        rc = load_archive(s, node, &(struct session_upload){copy.fd, fd_size(copy.fd)}, err);
+    workstation_output_close(&copy);
+    return rc;
+}
+
+static int load(struct session *s, const char *node, const char *word, struct err *err)
+{
+    struct session_upload upload;
+    if (is_image_name(word))
+        return load_named(s, node, word, err);
+    int rc = input_open(word, &upload.fd, &upload.size_bytes, err);
+    if (rc < 0)
+        return rc;
+    rc = load_archive(s, node, &upload, err);
     close(upload.fd);
     return rc;
 }
@@ -109,7 +162,8 @@ int image_load_main(const struct args *a)
     struct err err = {0};
     session_init(&s, a);
     int rc = session_open(&s, &err);
-    if (rc == 0)
-        rc = load(&s, a->flags[FLAG_NODE], a->words[0], &err);
+    for (size_t i = 0; rc == 0 && i < a->word_count; i++)
+        if ((rc = load(&s, a->flags[FLAG_NODE], a->words[i], &err)) < 0 && a->word_count > 1)
+            err_wrap(&err, rc, "stopped at %s", a->words[i]);
     return session_finish(&s, rc, &err);
 }

@@ -7,6 +7,7 @@
 #include "cmd/cli/session.h"
 #include "lib/codec/credential_text.h"
 #include "lib/net/revocation_list.h"
+#include "lib/port/dev_cluster.h"
 
 enum {
     CHUNK_BYTES = 64 * 1024,
@@ -288,6 +289,17 @@ static int explain_status(struct session *s, struct err *err)
                    STR_ARG(message.n ? message : str_of(http_status_text(s->status))));
 }
 
+static int explain_silence(const struct session *s, int rc, struct err *err)
+{
+    const char *name = s->config.cluster.name;
+    if (!session_is_transient(rc) || s->status || s->flags.server || !err ||
+        !str_starts(str_of(name), STR(DEV_CONTEXT_PREFIX)))
+        return rc;
+    const struct err before = *err;
+    return err_set(err, -rc, "%s; if the cluster is stopped, run: keelson dev up %s", before.text,
+                   name + strlen(DEV_CONTEXT_PREFIX));
+}
+
 int session_request(struct session *s, const struct session_request *r, struct json **ret_json,
                     struct err *err)
 {
@@ -311,7 +323,7 @@ int session_request(struct session *s, const struct session_request *r, struct j
         return err_wrap(err, rc,
                         "use --pin with the value on the node's console if it never joined");
     if (rc < 0 || !succeeded(s->status))
-        return rc < 0 ? rc : explain_status(s, err);
+        return rc < 0 ? explain_silence(s, rc, err) : explain_status(s, err);
     rc = ret_json ? json_parse(s->arena, buf_str(&s->body), &json_options_trusted, ret_json, err)
                   : 0;
     return rc < 0 ? err_wrap(err, rc, "the response of %s is not JSON", s->config.server) : 0;

@@ -213,6 +213,11 @@ static bool is_ours(int rc)
     return rc == -E_NOMEM || rc == -E_NO_SPACE;
 }
 
+static bool is_own_host(const struct http_url *url)
+{
+    return cstr_eq(url->host, "localhost") || cstr_eq(url->host, "127.0.0.1");
+}
+
 /* The error is of the last endpoint that answered, or of the first when none did; but a wrong digest, which is
  * worse than whatever the others say. The failure of the last other host follows it. ret_pause_ms: until the first
  * of them may be asked again, or -1. */
@@ -252,6 +257,9 @@ static int ask_each(struct pull *p, ask_fn *ask, void *ctx, int64_t *ret_pause_m
         if (pause >= 0 && (*ret_pause_ms < 0 || pause < *ret_pause_ms))
             *ret_pause_ms = pause;
     }
+    if (rc == -E_UNAVAILABLE && !answered && !other.text[0] && is_own_host(&reported->url))
+        err_set(&other, E_UNAVAILABLE, "that is the node itself: a development cluster needs --host-port %u for its host's registry",
+                reported->url.port);
     return rc < 0 ? err_set(err, -rc, "%s%s%s", chosen.text, other.text[0] ? "; " : "", other.text) : 0;
 }
 

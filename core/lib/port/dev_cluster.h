@@ -8,7 +8,8 @@
  *      `- nodes     each a `keelson run` with its own root directory and namespaces
  *
  * The router is a network namespace with a bridge for the nodes. Unless the caller is root, all of
- * them are in one user namespace, whose root is the caller.
+ * them are in one user namespace, whose root is the caller. With keep_id, the caller has the same
+ * IDs there as outside, and the launcher's children become a root that is a subordinate ID.
  *
  * The cluster's directory holds:
  *
@@ -17,6 +18,7 @@
  *   cgroup          the path of the last cgroup, whose name is never used again
  *   launcher.log, nodeN.log
  *   nodeN/          that node's root directory
+ *   nodeN.stopping  asks the launcher to stop that node; it renames the file to nodeN.stopped
  */
 #ifndef PORT_DEV_CLUSTER_H
 #define PORT_DEV_CLUSTER_H
@@ -24,10 +26,12 @@
 #include "lib/base/buf.h"
 #include "lib/port/net.h"
 
-#define DEV_NETWORK       "10.243.0." /* .1 is the router, and node N has 10 + N */
-#define DEV_DATA_DIR      "/var/lib/keelson"
-#define DEV_SETTINGS_FILE "cluster.json"
-#define DEV_DELETED_FILE  "cluster.json.deleted"
+#define DEV_NETWORK        "10.243.0."             /* .1 is the router, and node N has 10 + N */
+#define DEV_HOST_NAME      "host.keelson.internal" /* of the router */
+#define DEV_CONTEXT_PREFIX "keelson-dev-"
+#define DEV_DATA_DIR       "/var/lib/keelson"
+#define DEV_SETTINGS_FILE  "cluster.json"
+#define DEV_DELETED_FILE   "cluster.json.deleted"
 
 enum { DEV_NODES_MAX = 16, DEV_PORTS_MAX = 32, DEV_NAME_SERVERS = 3, DEV_API_PORT = 6443 };
 
@@ -51,12 +55,16 @@ struct dev_plan {
     const char *name;
     const char *dir; /* absolute */
     unsigned nodes;
+    bool keep_id;
     const char *control_config, *worker_config; /* the text of keelson.yaml */
-    const char *resolver_settings;              /* lines of resolv.conf, without name servers */
     struct dev_ports published, host_ports;
     struct dev_mount mounts[DEV_MOUNTS_MAX];
     /* One of the host's name servers; called for each query. index < DEV_NAME_SERVERS. */
     struct net_addr (*name_server)(unsigned index);
+    /* If a DNS query is for DEV_HOST_NAME, appends the response and returns true. */
+    bool (*respond_for_host)(struct str query, struct buf *out);
+    /* Appends the host's current lines of resolv.conf, without name servers. */
+    void (*resolver_settings)(struct buf *out);
 };
 
 /* Appends a line for each missing prerequisite, with the command that provides it. */
@@ -88,6 +96,15 @@ int dev_watch(int channel, int delay_ms, struct err *err) MUST_CHECK;
 int dev_start_workers(int channel, struct err *err) MUST_CHECK;
 /* Waits for pasta. From then on the cluster runs by itself. */
 int dev_detach(int channel, struct err *err) MUST_CHECK;
+
+/* A copy in memory of node1's admin.kubeconfig. */
+int dev_copy_kubeconfig(int dir_fd, int *ret_fd, struct err *err) MUST_CHECK;
+
+/* For a running cluster; index counts from 0. The first returns once the node is disconnected and
+ * its processes are killed. The second does not wait, and leaves a running node alone. */
+int dev_node_stop(int dir_fd, unsigned index, struct err *err) MUST_CHECK;
+int dev_node_start(int dir_fd, unsigned index, struct err *err) MUST_CHECK;
+bool dev_node_is_stopped(int dir_fd, unsigned index);
 
 bool dev_is_running(int dir_fd);
 /* Ends the processes, and removes the cgroup, also of a cluster that was killed. orderly: the nodes

@@ -25,6 +25,9 @@ struct workstation_program {
 int workstation_run(const struct workstation_program *p, struct buf *out,
                     struct err *err) MUST_CHECK;
 
+/* Runs a program with fd as its standard output. With fd -1, all that it prints is discarded. */
+int workstation_run_into(const char *const *argv, int fd, struct err *err) MUST_CHECK;
+
 /* A file that gets its name only once it is complete and durable, with mode 0600. "-" is standard
  * output; that, a pipe and a device are written directly. */
 struct workstation_output {
