@@ -189,7 +189,9 @@ export function Overview({ namespace }: { namespace: string }): VNode {
   const nodes = useWatch(api.nodes);
   const pods = useWatch(api.pods, { namespace });
   const warnings = useWatch(api.events, { namespace, fieldSelector: "type=Warning" });
-  const workloads = useWorkloads(namespace);
+  const [routes, routeSources] = useRoutes(namespace, now);
+  // The health report judges the other kinds. Here they only tell which one a route leads to.
+  const workloads = useWorkloads(namespace, routes.length > 0);
   const claims = useWatch(api.claims, { namespace });
   const members = useWatch(api.members);
   const certificates = useWatch(api.clientCertificates);
@@ -202,7 +204,6 @@ export function Overview({ namespace }: { namespace: string }): VNode {
 
   const usages = disks.data?.items ?? [];
   const fillingSince = useFillingSince(usages);
-  const [routes, routeSources] = useRoutes(namespace, now);
   const allWorkloads = workloads.flatMap(({ items }) => items);
   const symptoms = [
     ...find.reportedProblems(health.data),

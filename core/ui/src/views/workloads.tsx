@@ -13,11 +13,12 @@ import { explainWorkloads } from "../model/problems";
 import { controllerOf, replicaCounts, type State } from "../model/state";
 import { PodTable } from "./pods";
 
-export function useWorkloads(namespace: string): Snapshot<Workload>[] {
+/** Without `all`, only Jobs and CronJobs. */
+export function useWorkloads(namespace: string, all = true): Snapshot<Workload>[] {
   return [
-    useWatch(api.deployments, { namespace }),
-    useWatch(api.statefulSets, { namespace }),
-    useWatch(api.daemonSets, { namespace }),
+    useWatch(api.deployments, { namespace }, all),
+    useWatch(api.statefulSets, { namespace }, all),
+    useWatch(api.daemonSets, { namespace }, all),
     useWatch(api.jobs, { namespace }),
     useWatch(api.cronJobs, { namespace }),
   ];
