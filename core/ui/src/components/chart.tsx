@@ -54,7 +54,7 @@ function isolatedSamples({ data: [, values = []] }: uPlot): number[] {
 
 export default function Chart({ title, unit, capacity, times, values }: ChartProps): VNode {
   const box = useRef<HTMLDivElement>(null);
-  const plot = useRef<uPlot>();
+  const plot = useRef<uPlot>(undefined);
   const [pointed, setPointed] = useState(-1);
   const { format, least, steps } = UNITS[unit];
 

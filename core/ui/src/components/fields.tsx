@@ -12,7 +12,7 @@ export function TextField({ label, secret, onChange, ...rest }: TextProps): VNod
       {label}
       <input
         {...rest}
-        type={secret ? "password" : "text"}
+        {...(secret ? { type: "password" } : { type: "text" })}
         autocapitalize="off"
         autocomplete="off"
         onInput={(event) => onChange(event.currentTarget.value)}

@@ -73,7 +73,7 @@ interface YamlEditorProps {
 export function YamlEditor(props: YamlEditorProps): VNode {
   const { text, readOnly, hidden } = props;
   const parent = useRef<HTMLDivElement>(null);
-  const view = useRef<EditorView>();
+  const view = useRef<EditorView>(undefined);
   const latest = useRef(props);
   latest.current = props;
   useLayoutEffect(() => {

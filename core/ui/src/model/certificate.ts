@@ -8,7 +8,7 @@ interface Element {
 
 function derElements(bytes: Uint8Array = new Uint8Array()): Element[] {
   const elements: Element[] = [];
-  for (let rest = bytes; rest.length; ) {
+  for (let rest = bytes; rest.length;) {
     const [tag = 0, first = 0] = rest;
     const start = 2 + (first < 0x80 ? 0 : first - 0x80);
     const end =

@@ -3,13 +3,15 @@ import type { ComponentChildren, InputHTMLAttributes, VNode } from "preact";
 import { join } from "../model/format";
 import type { Disk } from "./client";
 
-interface FieldProps extends Omit<InputHTMLAttributes<HTMLInputElement>, "onInput"> {
+interface FieldProps
+  extends Omit<InputHTMLAttributes<HTMLInputElement>, "onInput" | "type" | "role" | "list"> {
+  type?: "text" | "password";
   label: string;
   hint?: string;
   onText(text: string): void;
 }
 
-export function Field({ label, hint, onText, ...input }: FieldProps): VNode {
+export function Field({ label, hint, onText, type, ...input }: FieldProps): VNode {
   return (
     <label class="field">
       {label}
@@ -18,6 +20,7 @@ export function Field({ label, hint, onText, ...input }: FieldProps): VNode {
         autocapitalize="off"
         spellcheck={false}
         {...input}
+        {...(type === "password" ? { type } : { type: "text" })}
         onInput={(event) => onText(event.currentTarget.value)}
       />
       {hint && <small>{hint}</small>}

@@ -99,7 +99,7 @@ function Viewer({ resource, object, edit }: Subject & { edit(draft: Draft): void
   const loaded = useLoad(object.metadata.resourceVersion ?? "", (signal) =>
     readObject(pathOf(resource, object.metadata), signal),
   );
-  const last = useRef<Mapping>();
+  const last = useRef<Mapping>(undefined);
   last.current = loaded.data ?? last.current;
   const base = last.current;
   const text = useMemo(() => (base ? toYaml(base) : ""), [base]);

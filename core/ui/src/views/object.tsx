@@ -214,7 +214,7 @@ export default function ObjectPage({
 }): VNode {
   const watched = useWatch(resource, { namespace, name });
   // A deleted object stays, so that its log and unsaved edits can still be read.
-  const last = useRef<KubeObject>();
+  const last = useRef<KubeObject>(undefined);
   const may = useRights();
   const [current] = watched.items;
   last.current = current ?? last.current;

@@ -78,7 +78,7 @@ export default function RestorePage(): VNode {
   const [typed, setTyped] = useState("");
   const [progress, setProgress] = useState("");
   const [state, setState] = useState<{ restore: Restore; report: Report; done?: boolean }>();
-  const begun = useRef<Restore>();
+  const begun = useRef<Restore>(undefined);
   useEffect(() => () => begun.current?.abort(), []);
   const task = useTask();
   const advance = async (signal: AbortSignal): Promise<void> => {
