@@ -403,6 +403,8 @@ $(BUILD)/libfuzzer/sanitizers_test: $(BUILD)/libfuzzer/obj/tests/fault/sanitizer
 	@$(CLANG) $(CFLAGS_fuzz) $(call HOST_LINK,$^)
 
 RUN := BUILD=$(BUILD) tests/lib/run
+# For scripts that need the libraries of tests/requirements.lock, and do not start through $(RUN).
+WITH_PYTHON := PATH="$(CURDIR)/build/tools/python/bin:$$PATH"
 UNIT_PROGS := $(call prog,$(UNIT))
 TEST_PROGS := $(call prog,$(WHOLE)) $(UNIT_PROGS) $(call prog,$(FUZZ))
 SANITIZED_SIMULATORS := $(call prog,tests/sim/store/store_sim.c tests/sim/exhaustive.c)
@@ -586,17 +588,18 @@ $(BENCH_PROGS): $(BUILD)/bench/%: $(BUILD)/obj/tests/bench/%.o $(below_ship)
 	@mkdir -p $(@D) && $(call LINK_ship,$^)
 $(BUILD)/bench/hollow_bench: $(patsubst %.c,$(BUILD)/obj/%.o,$(wildcard tests/bench/hollow/*.c))
 bench:
+	@image/prerequisites python
 	+@$(call build,all $(BENCH_PROGS),$(BUILD)/keelson.img)
-	@BUILD=$(BUILD) KEELSON=$(BUILD)/keelson PARTS="$(PARTS)" tests/bench/bench
+	@$(WITH_PYTHON) BUILD=$(BUILD) KEELSON=$(BUILD)/keelson PARTS="$(PARTS)" tests/bench/bench
 
 $(BUILD)/regexp_matcher: $(BUILD)/obj/tests/compare/regexp/matcher.o $(patsubst %,$(BUILD)/core_%.a,cel codec base)
 	@$(call LINK_ship,$^)
 compare:
 	@$(call check_number,SEED); $(call check_number,COUNT)
 	@tests/compare/run --check $(PARTS)
-	@image/prerequisites test-system && image/prerequisites kubeadm && image/prerequisites compare
+	@image/prerequisites test-system && image/prerequisites kubeadm
 	+@$(call build,all $(BUILD)/regexp_matcher)
-	@BUILD=$(BUILD) KEELSON=$(abspath $(BUILD))/keelson tests/compare/run $(PARTS)
+	@$(WITH_PYTHON) BUILD=$(BUILD) KEELSON=$(abspath $(BUILD))/keelson tests/compare/run $(PARTS)
 
 # ---- odds and ends ----
 .PHONY: docs

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """What TLS and cryptography cost, beside 0.1.0 in alternating runs: size, API rates and a pull; and the ingress's
 handshakes beside nginx's. Memory and boot time grow with every feature, so they are compared with the last release.
 Each row has its limit, and a row beyond it fails the run.

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """The role ingress beside the last release, nginx and HAProxy: one thread each, the same 300 routes, headers, cipher
 and backend, no access log. They have one core, client and backend another.
 Turns alternate, and the median counts. Needs root; words choose among the loads."""

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """One image of 200 MB from a registry on loopback until it is unpacked on the disk: by a node, by skopeo with
 umoci, and by containerd. Run as a program, it prints the medians of seconds and of the machine's CPU seconds."""
 import json

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """What one changed Ingress or HTTPRoute costs each role, among few and among many. Needs root."""
 
 import os

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """What a CSI volume costs on a host made of namespaces, and what a node without drivers uses when it is idle.
 `storage.py [latency] [claims] [mounts] [idle]` prints the rows. docs/internals/benchmarks.md lists the variables."""
 import contextlib

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """The web console's size, first view, long list and idle memory, as tab-separated rows. A row beyond its limit fails
 the run. BASELINE names a binary without the console to compare the memory with; by default this one is compared with
 itself, with the console and the history turned off. Needs root."""

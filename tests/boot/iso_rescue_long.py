@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 # timeout: 3600
 """docs/recover/no-boot.md with the stock ISO, Chromium and kubectl. One node breaks twice: on a legacy BIOS without a TPM,
 and on UEFI with one. With SCREENSHOTS=DIR, the steps leave pictures of the page and of the guest's screen there."""

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 # guests: 2
 # timeout: 3600
 """docs/recover/lost-cluster.md with the stock ISO, Chromium and kubectl, and no keelson command: an appliance with a TPM runs

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 # guests: 2
 # timeout: 3600
 """docs/install/setup-page.md with the stock ISO, Chromium and kubectl, and no keelson command. The ISO stays first in the

@@ -1,8 +1,7 @@
-#!/usr/bin/python3
-"""Debian's Python client against a node: what is done is named by the first argument. Says nothing and
+#!/usr/bin/env python3
+"""The Python client against a node: what is done is named by the first argument. Says nothing and
 ends with 0, or raises. KUBECONFIG names the cluster; pods `web` and `half` run in it."""
 
-import json
 import sys
 
 from kubernetes import client, config, watch
@@ -64,15 +63,10 @@ def informer():
 
 
 def apply():
-    api = client.ApiClient()
-
     def one(manager, force, data):
-        return api.call_api(
-            "/api/v1/namespaces/{namespace}/configmaps/applied-py", "PATCH", {"namespace": NAMESPACE},
-            [("fieldManager", manager), ("force", str(force).lower())],
-            {"Content-Type": "application/apply-patch+yaml", "Accept": "application/json"},
-            body=json.dumps({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "applied-py"}, "data": data}),
-            response_type="V1ConfigMap", auth_settings=["BearerToken"], _return_http_data_only=True)
+        body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "applied-py"}, "data": data}
+        return core.patch_namespaced_config_map("applied-py", NAMESPACE, body, field_manager=manager, force=force,
+                                                _content_type="application/apply-patch+yaml")
 
     assert one("one", False, {"a": "1", "b": "1"}).metadata.managed_fields[0].operation == "Apply"
     try:

@@ -1,5 +1,5 @@
-#!/usr/bin/python3
-"""Every streaming and proxy call of Debian's Python client, enumerated from the client itself. The first argument names
+#!/usr/bin/env python3
+"""Every streaming and proxy call of the Python client, enumerated from the client itself. The first argument names
 the calls. KUBECONFIG names the cluster, in which tests/cluster/node/options.py has prepared the pods."""
 
 import inspect
@@ -9,12 +9,12 @@ import re
 import sys
 from typing import Any, Callable
 
-from kubernetes import client, config, watch  # type: ignore
-from kubernetes.client.rest import ApiException  # type: ignore
-from kubernetes.stream import portforward, stream  # type: ignore
+from kubernetes import client, config, watch
+from kubernetes.client.rest import ApiException
+from kubernetes.stream import portforward, stream
 
 config.load_kube_config(os.environ["KUBECONFIG"])
-core = client.CoreV1Api()
+core: Any = client.CoreV1Api()  # its calls are also found by name
 NAMESPACE = "default"
 
 
@@ -81,7 +81,7 @@ def logs() -> None:
     try:
         raise AssertionError(read("talker", NAMESPACE, previous=True))
     except ApiException as e:
-        assert "previous terminated container" in e.body, e
+        assert "previous terminated container" in str(e.body), e
 
 
 def check_watch(name: str, call: Callable[..., Any]) -> bool:

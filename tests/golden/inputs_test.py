@@ -17,7 +17,7 @@ import tarfile
 import tempfile
 import threading
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
 
 TOP = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TOP / "tests/lib"))
@@ -37,9 +37,9 @@ def write(path: Path, data: bytes) -> None:
     path.write_bytes(data)
 
 
-def tarball(files: dict[str, str], compression: str = "xz") -> bytes:
+def tarball(files: dict[str, str], mode: Literal["w:xz", "w:gz"] = "w:xz") -> bytes:
     out = io.BytesIO()
-    with tarfile.open(fileobj=out, mode=f"w:{compression}") as archive:
+    with tarfile.open(fileobj=out, mode=mode) as archive:
         for name, text in files.items():
             member = tarfile.TarInfo(name)
             member.size = len(text)
@@ -100,7 +100,7 @@ class World:
 
     def publish_npm(self, version: str, text: str) -> None:
         manifest: dict[str, Any] = {"name": "widget", "version": version, "scripts": dict.fromkeys(("install", "prepare", "prepack"), "false")}
-        data = tarball({"package/package.json": json.dumps(manifest), "package/LICENSE": text}, "gz")
+        data = tarball({"package/package.json": json.dumps(manifest), "package/LICENSE": text}, "w:gz")
         dist = {"tarball": f"{self.url}/widget-{version}.tgz", "integrity": "sha512-" + base64.b64encode(hashlib.sha512(data).digest()).decode()}
         listing = {"name": "widget", "dist-tags": {"latest": version}, "versions": {version: {**manifest, "dist": dist}}}
         write(self.dir / f"www/widget-{version}.tgz", data)

@@ -67,7 +67,8 @@ class Backend:
 
         for ca in ("ca", "other"):
             openssl("req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2",
-                    "-subj", f"/CN={ca}", "-keyout", self.path(ca + ".key"), "-out", self.path(ca + ".crt"))
+                    "-subj", f"/CN={ca}", "-addext", "keyUsage=keyCertSign",
+                    "-keyout", self.path(ca + ".key"), "-out", self.path(ca + ".crt"))
         openssl("req", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=hook",
                 "-keyout", self.path("server.key"), "-out", self.path("server.csr"))
         with open(self.path("ext"), "w") as f:

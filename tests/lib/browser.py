@@ -1,4 +1,4 @@
-"""Headless Chromium under Selenium. A test that uses it starts with #!/usr/bin/python3, which has Debian's modules.
+"""Headless Chromium under Selenium.
 
     with browser.Browser() as b:
         b.driver.get("https://10.92.0.11:6443/ui/")

@@ -16,6 +16,7 @@ import tempfile
 
 import beds
 import cluster
+import syscalls
 from api_client import Api
 from beds import FIRST, Bed
 from waiting import DEADLINE, GiveUp, retry
@@ -133,14 +134,14 @@ class Control(Bed):
 
     def kill(self, node=FIRST):
         """SIGKILL to the supervisor and its roles: a power cut, except for the page cache."""
-        roles = [os.pidfd_open(pid) for pid in self.roles().values()]
+        roles = [syscalls.pidfd_open(pid) for pid in self.roles().values()]
         self.process.send_signal(signal.SIGSTOP)
         for role in roles:  # or they would see the others end, and stop in order
-            signal.pidfd_send_signal(role, signal.SIGSTOP)
+            syscalls.pidfd_send_signal(role, signal.SIGSTOP)
         Control.stop(self, node, signal.SIGKILL)
         for role in roles:
             with contextlib.suppress(ProcessLookupError):
-                signal.pidfd_send_signal(role, signal.SIGKILL)
+                syscalls.pidfd_send_signal(role, signal.SIGKILL)
         for role in roles:
             select.select([role], [], [], DEADLINE)  # until its ports and locks are free
             os.close(role)

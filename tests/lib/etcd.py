@@ -45,7 +45,7 @@ class Certificates:
         at = lambda file: os.path.join(directory, f"{name}-{file}")
         self.ca, self.crt, self.key = at("ca.crt"), at("a.crt"), at("a.key")
         new = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "30"]
-        self.run(*new, "-subj", f"/CN={name} CA", "-keyout", at("ca.key"), "-out", self.ca)
+        self.run(*new, "-subj", f"/CN={name} CA", "-keyout", at("ca.key"), "-out", self.ca, "-addext", "keyUsage=keyCertSign")
         self.run(*new, "-subj", f"/CN={name}", "-CA", self.ca, "-CAkey", at("ca.key"), "-keyout", self.key, "-out", self.crt,
                  "-addext", "subjectAltName=IP:127.0.0.1", "-addext", "extendedKeyUsage=serverAuth,clientAuth",
                  "-addext", "basicConstraints=critical,CA:FALSE")

@@ -13,6 +13,7 @@ import threading
 from pathlib import Path
 from typing import Any
 
+import syscalls
 from control import KEELSON, TOP
 from waiting import DEADLINE
 
@@ -80,7 +81,7 @@ class Installer:
             kind, request = struct.unpack_from("<HI", message, 2)
             field = message[13:]  # the only one
             if kind == MSG["MSG_OPERATION"]:
-                with open(os.memfd_create("result"), "wb", buffering=0) as result:
+                with open(syscalls.memfd_create("result"), "wb", buffering=0) as result:
                     result.write(json.dumps(MACHINE).encode())
                     self.send("OPERATION", request, result.fileno(), VALUE=0, TEXT=b"")
             elif kind == MSG["MSG_SETUP_PAGE"]:

@@ -11,6 +11,7 @@ import subprocess
 import termios
 
 import bundles
+import syscalls
 from bundles import Config, Runtime, bind, has, same, shell, soon
 from waiting import DEADLINE
 
@@ -82,7 +83,7 @@ def exec_takes_options_or_a_file(r: Runtime) -> None:
     with r.listen("pidfd") as listener:
         r.ok("exec", "-d", "-p", "process", "--pid-file", "pid", "--pidfd-socket", "pidfd", "c")
         same(os.sched_getaffinity(int(shell("cat pid"))), {cpu})
-        signal.pidfd_send_signal(socket.recv_fds(listener.accept()[0], 100, 1)[1][0], signal.SIGKILL)
+        syscalls.pidfd_send_signal(socket.recv_fds(listener.accept()[0], 100, 1)[1][0], signal.SIGKILL)
     soon(lambda: len(json.loads(r.ok("ps", "-f", "json", "c"))), 1)
 
 

@@ -102,7 +102,7 @@ class MockAPI(http.server.ThreadingHTTPServer):
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def certify(self, name: str, *more: str, signed: bool = False) -> None:
-        issuer = ["-CA", "ca.crt", "-CAkey", "ca.key", "-addext", "basicConstraints=CA:FALSE"] if signed else []
+        issuer = ["-CA", "ca.crt", "-CAkey", "ca.key", "-addext", "basicConstraints=CA:FALSE"] if signed else ["-addext", "keyUsage=keyCertSign"]
         subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj",
                         f"/CN={name}", "-keyout", f"{name}.key", "-out", f"{name}.crt", *issuer, *more], cwd=self.dir, check=True,
                        capture_output=True)

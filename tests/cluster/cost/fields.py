@@ -88,6 +88,7 @@ def grow_at(steps: list[Step], key: str, template: Any, item: Object, numbers: S
             found += [] if candidates else initial
             at = (candidates or initial)[0]
         else:
+            assert isinstance(found, dict)
             found.update({} if found else initial)
             at = found
         if values.is_alternative(following):

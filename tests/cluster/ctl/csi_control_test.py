@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """The life of CSI volumes in the control plane, with real RBAC: provisioning by topology and capacity,
 attaching, moving off a dead node, expansion, data sources and deletion. The nodes have no kubelets."""
 

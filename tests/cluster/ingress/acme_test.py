@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Certificates from pebble, which runs in the test's own network and checks challenges for real, and from
 acme_server.py, which fails on demand. Needs root."""
 

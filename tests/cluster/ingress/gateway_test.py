@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Gateway API by what clients get and statuses say. Needs root."""
 
 import hashlib

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Ingresses by what clients get: classes, routes, certificates and annotations. Needs root."""
 
 import base64

@@ -28,8 +28,8 @@ def read(c: Bed, *names: str) -> str:
 class CompanyBed(Bed):
     def __init__(self) -> None:
         super().__init__()
-        issue(self, "root", "rsa")
-        issue(self, "cluster", "p256", "subjectKeyIdentifier=0123456789abcdef", by="root")
+        issue(self, "root", "rsa", "keyUsage=keyCertSign")
+        issue(self, "cluster", "p256", "keyUsage=keyCertSign", "subjectKeyIdentifier=0123456789abcdef", by="root")
         config = pathlib.Path(self.data, "keelson.yaml")
         config.write_text(f"ca:\n  cert: {json.dumps(read(self, 'cluster.crt'))}\n  key: {json.dumps(read(self, 'cluster.key'))}\n")
         self.options = ("--config", str(config))
@@ -41,7 +41,7 @@ class CompanyBed(Bed):
 
 
 def the_ingress_serves_each_key_type(c: Bed) -> None:
-    issue(c, "web", "p384", "nameConstraints=critical,permitted;DNS:corp.test", by="root")
+    issue(c, "web", "p384", "keyUsage=keyCertSign", "nameConstraints=critical,permitted;DNS:corp.test", by="root")
     for key in KEYS:
         host = f"{key}.corp.test"
         issue(c, host, key, "basicConstraints=CA:FALSE", f"subjectAltName=DNS:{host}", by="web")

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """What neither a namespace nor a client can do to others. Needs root."""
 
 import base64

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """testssl.sh finds nothing of severity medium or above in the protocols and ciphers of the API and the ingress."""
 
 import json

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """What the TLS listeners offer to OpenSSL's client. testssl_long.py tries every cipher."""
 
 import json

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """What passes through an Ingress: protocols, large bodies, failing backends, updates. Needs root."""
 
 import asyncio
@@ -18,8 +18,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Iterator
 
 import grpc
-import websockets.client
-import websockets.server
+import websockets
 
 from bed import MEGABYTE, NODE, Bed, ask, becomes, connect, grpc_backend, is_open, main, same, who
 import incidents  # after bed, which extends the module path
@@ -72,8 +71,8 @@ def a_websocket_outlives_changes_of_routes_and_certificates(c: Bed) -> None:
             await peer.send(message)
 
     async def talk() -> None:
-        async with websockets.server.serve(echo, NODE, 7000, compression=None), \
-                websockets.client.connect("wss://socket/ws", host=NODE, ssl=trust, server_hostname="socket") as client:
+        async with websockets.serve(echo, NODE, 7000, compression=None), \
+                websockets.connect("wss://socket/ws", host=NODE, proxy=None, ssl=trust, server_hostname="socket") as client:
             for name in "bc":
                 c.certificate("socket", "DNS:socket")
                 c.ingress("socket", f"Prefix / {name}")

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # timeout: 600
 """Clients that others wrote against a real node on the host: the JavaScript client from npm (pinned in
-tests/clients/package-lock.json) and Debian's Python client. Each lists and watches, lists again after
+tests/clients/package-lock.json) and the Python client. Each lists and watches, lists again after
 410, applies, execs, forwards a port and reads logs."""
 
 import hashlib
@@ -53,8 +53,8 @@ def client(argv, what):
 
 
 JS = ["node", os.path.join(MODULES, "client.mjs")]
-PY = ["/usr/bin/python3", os.path.join(SOURCES, "client.py")]
-STREAMING = ["/usr/bin/python3", os.path.join(SOURCES, "streaming.py")]
+PY = [sys.executable, os.path.join(SOURCES, "client.py")]
+STREAMING = [sys.executable, os.path.join(SOURCES, "streaming.py")]
 WHAT = (("informer", "list, watch, list again after 410"), ("apply", "server-side apply and its conflict"),
         ("exec", "exec with input, both outputs, exit code"), ("portForward", "port-forward"), ("log", "logs"))
 

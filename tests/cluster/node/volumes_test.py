@@ -12,6 +12,7 @@ sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
 sys.path.insert(0, os.path.join(TOP, "tests", "docs"))
 import pages  # noqa: E402
 import pods  # noqa: E402
+import syscalls  # noqa: E402
 from control import expect, run  # noqa: E402
 from host_node import HostNode, enter_namespace  # noqa: E402
 from waiting import DEADLINE, retry, until  # noqa: E402
@@ -272,7 +273,7 @@ spec:
 class Node(HostNode):
     def stop_node(self):
         """As a crash has it: pods live on."""
-        roles = [os.pidfd_open(pid) for pid in self.roles().values()]
+        roles = [syscalls.pidfd_open(pid) for pid in self.roles().values()]
         self.process.kill()
         self.process.wait(DEADLINE)
         for role in roles:

@@ -83,7 +83,8 @@ def own_ca_and_the_limit() -> None:
     with tempfile.NamedTemporaryFile("r") as key:
         cert = subprocess.run(
             ["openssl", "req", "-x509", "-config", os.devnull, "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "3000",
-             "-subj", "/CN=own", "-keyout", key.name, "-addext", "basicConstraints=critical,CA:TRUE,pathlen:0"],
+             "-subj", "/CN=own", "-keyout", key.name, "-addext", "basicConstraints=critical,CA:TRUE,pathlen:0",
+             "-addext", "keyUsage=keyCertSign"],
             capture_output=True, text=True, check=True).stdout
         config = f"ca: {json.dumps({'cert': cert, 'key': key.read()})}\n"
     with running(config) as c:

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 # timeout: 1200
 # guests: 2
 """console_long.py [WORD...]: as console_test.py, for backups, files, upgrades and the browser's certificate exception."""

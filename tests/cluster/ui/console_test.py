@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 # timeout: 1200
 # guests: 2
 """console_test.py [WORD...]: the web console in Chromium, against a real cluster. With words, only the steps whose

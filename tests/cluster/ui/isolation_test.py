@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """In Chromium: a pod's page cannot reach the web console's storage, and can once the protecting header is removed."""
 
 import base64

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """The web console's login at a real OpenID Connect provider, in Chromium. Needs root."""
 
 import contextlib

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 # binary: shipped
 """Replicated volumes in the web console. The test writes the records, and plays the nodes a and b. Needs root."""
 

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 # binary: shipped
 """The rescue page of a node on a Linux host, in a Chromium that verifies certificates. With SCREENSHOTS=DIR, it leaves pictures there."""
 

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """tests/cluster/ui/screenshots.py DIR [MINUTES]: every view of the web console in light, dark and at a phone's width,
 after MINUTES of collecting usage history. Needs root."""
 

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """The setup page in Chromium, without a guest. A control plane on the host stands for the installed node."""
 
 import base64

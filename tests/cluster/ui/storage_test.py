@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 # binary: shipped
 """A node's disks in the web console. The test plays the appliance `nas`. Needs root."""
 

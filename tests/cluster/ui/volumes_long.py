@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 # binary: shipped
 """Volume backups, deleted volumes and the restore of a namespace in the web console, with one node and SeaweedFS. Needs root."""
 

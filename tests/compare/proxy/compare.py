@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Sends generated requests and responses through nginx, Traefik and Keelson's ingress, in a new network namespace.
 
 What both peers pass, Keelson must pass. Where they deliver the same meaning, so must Keelson."""

@@ -1,4 +1,4 @@
-"""A CSI driver for tests. It runs in the test's process, which needs /usr/bin/python3 and root.
+"""A CSI driver for tests. It runs in the test's process, which needs grpcio and root.
 
     driver = csi.Driver(h.dir + "/csi")                   # options: csi.Features
     pods.apply(h, driver.csi_driver(), driver.storage_class("fast"))

@@ -71,7 +71,8 @@ class Program:
         env["ASAN_OPTIONS"] = f"{ASAN_OPTIONS}:{env.get('ASAN_OPTIONS', '')}"
         if os.path.relpath(self.path).startswith("tests/boot/"):
             env.setdefault("GLIBC_TUNABLES", "glibc.malloc.hugetlb=1")  # huge pages for QEMU's lookup tables
-        env["PATH"] = f"{os.path.abspath('build/tools')}:{env['PATH']}:/usr/sbin:/sbin"  # what image/prerequisites provides
+        tools = os.path.abspath("build/tools")  # what image/prerequisites provides
+        env["PATH"] = f"{tools}/python/bin:{tools}:{env['PATH']}:/usr/sbin:/sbin"
         # GOGC: collecting garbage is a third of a start of kubectl.
         return dict(env, CMOCKA_MESSAGE_OUTPUT="TAP", UBSAN_OPTIONS="print_stacktrace=1", ACCEL="tcg", GOGC="800", PYTHONHASHSEED="0")
 

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """The CRI, asked by grpcio with the api.proto of Debian's k8s.io/cri-api, in the calls that crictl makes."""
 import importlib
 import json
@@ -105,7 +105,7 @@ def talk(url: str, said: bytes, wanted: bytes) -> None:
     stream, heard = websocket.create_connection("ws" + url[4:], DEADLINE, subprotocols=["v4.channel.k8s.io"]), b""
     stream.send_binary(b"\0" + said)
     while wanted not in heard:
-        heard += stream.recv()[1:]
+        heard += stream.recv_data()[1][1:]
     stream.close()
 
 

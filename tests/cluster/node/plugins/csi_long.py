@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 # timeout: 900
 """CSI volumes in scenarios that wait for the kubelet's real timeouts. Needs root. Arguments select steps."""
 from csi_cluster import PUBLISH, STAGE, Cluster, content, run

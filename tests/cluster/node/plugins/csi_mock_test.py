@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """The CSI test driver reports each violation of the specification and misbehaves as requested. Other
 tests rely on both."""
 import os

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 # timeout: 600
 """CSI volumes on a node, with the test driver and real mounts. Needs root. Arguments select steps."""
 import json

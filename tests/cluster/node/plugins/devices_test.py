@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Devices reach containers from a device plug-in and from a DRA driver, over the kubelet's sockets."""
 import json
 import os

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Pulls on two nodes: layers side by side, resumed and from a neighbor, cosign's signatures, credential providers."""
 import http.client
 import json

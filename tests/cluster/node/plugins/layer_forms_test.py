@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Every form of layer that containerd unpacks is pulled, and a pod sees its files."""
 import gzip
 import hashlib
@@ -9,7 +9,7 @@ import struct
 import subprocess
 import sys
 import tarfile
-from typing import Any, Callable
+from typing import Any, Callable, Literal
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "lib"))
 import beds  # noqa: E402
@@ -60,7 +60,7 @@ def named(name: str) -> bytes:
     return layers.tar({"f/" + name: name.encode() + b"\n"})
 
 
-def entry(name: str, data: bytes = b"", form: int = tarfile.PAX_FORMAT, **attributes: Any) -> bytes:
+def entry(name: str, data: bytes = b"", form: Literal[0, 1, 2] = tarfile.PAX_FORMAT, **attributes: Any) -> bytes:
     info = tarfile.TarInfo(name)
     for key, value in {"size": len(data), **attributes}.items():
         setattr(info, key, value)
@@ -117,7 +117,7 @@ def a_window_beyond_the_limit_is_explained(h: Node) -> None:
 
 
 def tar_variants(h: Node) -> None:
-    def file(name: str, form: int = tarfile.PAX_FORMAT, **attributes: Any) -> bytes:
+    def file(name: str, form: Literal[0, 1, 2] = tarfile.PAX_FORMAT, **attributes: Any) -> bytes:
         return entry("f/" + name, name.encode() + b"\n", form, **attributes)
     with_global = io.BytesIO()
     tarfile.open(fileobj=with_global, mode="w", pax_headers={"comment": "commit"})

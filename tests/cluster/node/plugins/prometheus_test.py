@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """A Prometheus server scrapes a node with a service account's token, and answers what dashboards ask.
 Metrics that need the controllers of cgroup v2 are in tests/boot/containers/metrics.py."""
 import json

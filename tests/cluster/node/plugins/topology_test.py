@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """A plug-in's devices by NUMA node. The node's sysfs is made to show two."""
 import os
 import subprocess
