@@ -48,7 +48,7 @@ class Upstream(host.ControlPlane):
                        "contexts": [{"name": "bench", "context": {"cluster": "bench", "user": "bench"}}]}, f)
 
     def commands(self, port: int) -> list[list[str]]:
-        self.certify("ca", "/CN=bench")
+        self.certify("ca", "/CN=bench", "-addext", "keyUsage=keyCertSign")
         self.certify("admin", "/O=system:masters/CN=admin", "-CA", self.at("ca.crt"), "-CAkey", self.at("ca.key"),
                      "-addext", "subjectAltName=IP:127.0.0.1", "-addext", "extendedKeyUsage=serverAuth,clientAuth",
                      "-addext", "basicConstraints=critical,CA:FALSE")

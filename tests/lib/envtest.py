@@ -38,7 +38,7 @@ def write_certificates(directory: Path) -> None:
     """The server, its clients and its tokens have unrelated CAs."""
     directory.mkdir()
     for name in ("serving-ca", "client-cert-auth-ca", "sa-signer"):
-        certify(directory / name, "/O=envtest/CN=envtest-environment")
+        certify(directory / name, "/O=envtest/CN=envtest-environment", None, "keyUsage=keyCertSign")
     certify(directory / "apiserver", "/CN=localhost", directory / "serving-ca", "subjectAltName=DNS:localhost,IP:127.0.0.1",
             "extendedKeyUsage=serverAuth")
 
