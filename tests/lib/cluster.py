@@ -19,6 +19,7 @@ BUILD = os.environ.get("BUILD", os.path.join(TOP, "build"))
 IMAGES = os.path.join(TOP, "tests", "lib", "images")
 HOST = "10.0.2.2"  # the host, as QEMU's user network shows it to the guest
 os.environ.setdefault("POWER_LOSS_SEED", "9")  # qemu/disk then keeps half of the unflushed sectors
+os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"  # tests fork only to execute a program; gRPC would start threads in the child
 _port_claims = []
 
 

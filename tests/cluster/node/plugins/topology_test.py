@@ -42,5 +42,4 @@ def aligned(h: Node) -> None:
 
 if __name__ == "__main__":
     hosts.enter_namespace()
-    os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
     os._exit(hosts.run(Node(), [("a container's devices lie on one NUMA node, or it is rejected", aligned)]))
