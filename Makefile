@@ -71,7 +71,7 @@ WARN := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wvla \
 CPPFLAGS := -D_GNU_SOURCE -I. -Icore -I$(BUILD)/gen
 # char is signed everywhere, so that all nodes hash, sort and parse alike, and as in the fuzzers.
 CFLAGS_arm64 := -fsigned-char
-CFLAGS := -pipe -std=gnu17 $(WARN) -ffunction-sections -fdata-sections -fno-strict-aliasing $(CFLAGS_$(ARCH))
+CFLAGS := -pipe -std=$(call arch,std) $(WARN) -ffunction-sections -fdata-sections -fno-strict-aliasing $(CFLAGS_$(ARCH))
 # binutils before 2.43 cannot do this for arm64.
 LDFLAGS_amd64 := -Wl,-z,pack-relative-relocs
 M := $(DEPS)/musl
@@ -167,7 +167,7 @@ ifneq ($(SCHEMA_GEN),)
 SCHEMA_TABLES := $(BUILD)/gen/schema_tables.c
 endif
 $(BUILD)/schema_gen: $(SCHEMA_GEN) $(wildcard core/kube/schema/gen/*.h)
-	@echo "  HOSTCC  $@" && gcc -std=gnu17 $(WARN) -O1 -g $(CPPFLAGS) -o $@ $(SCHEMA_GEN)
+	@echo "  HOSTCC  $@" && gcc -std=gnu23 $(WARN) -O1 -g $(CPPFLAGS) -o $@ $(SCHEMA_GEN)
 $(BUILD)/gen/schema_tables.c: $(BUILD)/schema_gen $(wildcard core/kube/schema/*-api.tsv) core/kube/schema/go-fields.tsv core/kube/schema/descriptions.tsv
 	@echo "  GEN     $@" && $< $(filter %.tsv,$^) $@
 # With the directories, so that a deleted file counts.

@@ -50,7 +50,7 @@ ARTIFACTS := $(ARTIFACT) $(IMAGES) $(addprefix $(ARTIFACT),.qcow2 .iso -netboot.
 release-architecture:
 	@image/inputs/fetch --npm
 	+@$(call build,all,$(ARTIFACTS))
-	@image/release/mksbom "$$KEELSON_RECORD" $(VERSION) $(LIBGCC) $(ARTIFACT) $(ARTIFACTS)
+	@image/release/mksbom "$$KEELSON_RECORD" $(VERSION) "$$($(CROSS)gcc -dumpfullversion)" $(ARTIFACT) $(ARTIFACTS)
 
 # The limit is for the standard image; an owner may add any drivers.
 IMAGE_MAX_BYTES := $(if $(MODULES)$(FIRMWARE)$(MICROCODE)$(filter-out $(FIRMWARE_$(ARCH)),$(FIRMWARE_PACKAGES)),,\

@@ -4,6 +4,5 @@ arch = $(shell ARCH=$(ARCH) && . image/toolchain/arch.sh && echo "$$arch_$(1)")
 TRIPLET := $(or $(call arch,triplet),$(error unknown ARCH))
 # As uname -m prints it.
 MACHINE := $(firstword $(subst -, ,$(TRIPLET)))
-# The prefix of gcc and binutils; empty if this machine has the same architecture.
-CROSS := $(if $(filter $(MACHINE),$(shell uname -m)),,$(TRIPLET)-)
+CROSS := $(call arch,cross)
 GCC_INCLUDE := $(shell $(CROSS)gcc -print-file-name=include 2>/dev/null)

@@ -2,6 +2,8 @@
 # Sourced by the build scripts: the names of the architecture that ARCH selects, amd64 by default.
 #   ARCH         Debian's and Kubernetes' name
 #   arch_triplet the prefix of its compiler and binutils, and Debian's multiarch directory
+#   arch_cross   the prefix of gcc and binutils; empty if this machine has the same architecture
+#   arch_std     the compiler's name for C23
 #   arch_efi     UEFI's name in lower case, as in systemd-bootx64.efi
 #   arch_loader  the file in /EFI/BOOT that firmware starts
 #   arch_uki_mib the limit of a kernel image (core/lib/release/manifest.h)
@@ -20,3 +22,6 @@ arm64)
     arch_cmdline= ;;
 *) echo "ARCH=$ARCH is not supported: use amd64 or arm64" >&2; exit 2 ;;
 esac
+# A cross compiler is Debian's, and that of Debian 12 knows only the draft's name.
+arch_cross=$arch_triplet- arch_std=gnu2x
+[ "${arch_triplet%%-*}" != "$(uname -m)" ] || arch_cross='' arch_std=gnu23

@@ -26,7 +26,7 @@ int quota_tree_add(int root_fd, int fd)
 {
     struct fsxattr x;
     struct stat st;
-    uint32_t project;
+    uint32_t project = 0;
     int rc = project_of(root_fd, &project);
     if (rc < 0)
         return rc;
@@ -63,7 +63,7 @@ bool quota_is_available(int fd)
 static int control_tree(int dir_fd, unsigned command, struct if_dqblk *quota)
 {
     struct fsxattr x;
-    uint32_t project;
+    uint32_t project = 0;
     int rc = project_of(dir_fd, &project);
     if (rc < 0)
         return rc;

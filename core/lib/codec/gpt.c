@@ -26,11 +26,11 @@ enum { GUID = 16, FIRST = 32, LAST = 40, ATTRIBUTES = 48, NAME = 56, NAME_UNITS 
 enum { MBR_BYTES = 512, MBR_TYPE = 450, MBR_SECTORS = 458, MBR_PROTECTIVE = 0xee };
 enum { MBR_FIRST_CHS = 447, MBR_LAST_CHS = 451, MBR_FIRST = 454, MBR_SIGNATURE = 510 };
 
-const uint8_t gpt_type_esp[GPT_GUID] =
+[[gnu::nonstring]] const uint8_t gpt_type_esp[GPT_GUID] =
     "\x28\x73\x2a\xc1\x1f\xf8\xd2\x11\xba\x4b\x00\xa0\xc9\x3e\xc9\x3b";
-const uint8_t gpt_type_xbootldr[GPT_GUID] =
+[[gnu::nonstring]] const uint8_t gpt_type_xbootldr[GPT_GUID] =
     "\xff\xc2\x13\xbc\xe6\x59\x62\x42\xa3\x52\xb2\x75\xfd\x6f\x71\x72";
-const uint8_t gpt_type_linux[GPT_GUID] =
+[[gnu::nonstring]] const uint8_t gpt_type_linux[GPT_GUID] =
     "\xaf\x3d\xc6\x0f\x83\x84\x72\x47\x8e\x79\x3d\x69\xd8\x47\x7d\xe4";
 
 static uint64_t table_sectors(const struct gpt_disk *disk)
