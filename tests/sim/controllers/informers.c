@@ -67,7 +67,7 @@ static bool take_event(void *ctx, const char *type, const struct json *object)
     if (revision <= previous || cstr_eq(type, "ADDED") != !old)
         sim_fail("%s: %s is %s at revision %lld, after revision %lld", i->path, name_of(object),
                  type, (long long)revision, (long long)previous);
-    sim_trace("revision %lld: %s/%s %s", (long long)revision, i->path, name_of(object), type);
+    sim_trace("revision %lld: %s/%s %s", (long long)revision, i->path, name_of(object), type ?: "");
     if (old)
         json_remove_at(i->items, index);
     json_remove(json_get(object, "metadata"), "managedFields");

@@ -4,10 +4,7 @@
 
 #include "api_fixture.h"
 
-/* JSON without quoting it for C. Macros would turn its true into 1. */
-#undef true
-#undef false
-enum { false, true };
+/* JSON without quoting it for C. */
 #define J(...)  J_(__VA_ARGS__)
 #define J_(...) #__VA_ARGS__
 
