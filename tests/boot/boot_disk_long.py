@@ -61,12 +61,12 @@ def a_disk_can_be_named_by_its_id(pc: Pc) -> None:
 
 def a_controller_without_a_driver_is_named(pc: Pc) -> None:
     pc.launch("-device am53c974 " + pc.flash("exotic").drive("scsi-hd"))
-    pc.wait("waiting for the boot disk: .*no driver for PCI 1022:2020")
+    pc.wait("waiting for the system disk: .*no driver for PCI 1022:2020")
 
 
 def it_runs_without_a_disk_on_request(pc: Pc) -> None:
     pc.launch("", append="keelson.disk=none")
-    pc.wait("NO STATE DISK")
+    pc.wait("NO SYSTEM DISK")
     pc.wait_ready()
 
 

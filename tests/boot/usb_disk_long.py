@@ -154,7 +154,7 @@ def a_late_disk_is_waited_for(m: Machine) -> None:
     os.truncate(m.disk.path, 4096 * MIB)
     m.disk.write(STALE_AT, b"stale")
     m.launch(m.inner.drive("virtio-blk-pci") + f" -device virtio-scsi-pci {SERVER}", append=f"keelson.disk=PARTUUID={guid}")
-    m.wait(r"waiting for the boot disk: .*vda \(another Keelson disk\)")
+    m.wait(r"waiting for the system disk: .*vda \(another Keelson disk\)")
     m.serves_nothing()
     m.monitor(f"drive_add 0 id=late,file={m.disk.path},format=raw,if=none,discard=unmap")
     m.monitor("device_add scsi-hd,drive=late")

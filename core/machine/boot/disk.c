@@ -40,7 +40,7 @@ struct boot_next boot_disk_found(struct boot *b, const struct boot_result *r)
     if (r->rc == 0 || r->rc == -E_NOT_FOUND)
         boot_trial_input(b, r->on_trial ? TRIAL_INPUT_DETECTED : TRIAL_INPUT_NOT_COUNTED);
     if (r->rc < 0) {
-        notify(b, "waiting for the boot disk: ", r->message);
+        notify(b, "waiting for the system disk: ", r->message);
         return r->rc == -E_NOT_FOUND ? (struct boot_next){BOOT_DISK_FINDING, ABSENT_RETRY_MS}
                                      : boot_retry_from(BOOT_DISK_FINDING);
     }
@@ -144,7 +144,7 @@ struct boot_next boot_disk_prepared(struct boot *b, const struct boot_result *r)
         return boot_retry_from(BOOT_DISK_PREPARING);
     }
     if (b->options.medium == BOOT_WITHOUT_DISK)
-        notify(b, "NO STATE DISK (keelson.disk=none): ",
+        notify(b, "NO SYSTEM DISK (keelson.disk=none): ",
                "all data is in memory and is lost at the next boot");
     else if (b->disk.repaired)
         boot_notify(b, BOOT_NOTICE_DISK, LOG_WARN,
@@ -176,5 +176,5 @@ void boot_disk_is_slow(struct boot *b, const struct boot_event *e)
         notify(b, "preparing the state partition: ",
                "the disk is slow, or is new and large. This can take minutes");
     else
-        notify(b, "waiting for the boot disk: ", "it is slow to respond");
+        notify(b, "waiting for the system disk: ", "it is slow to respond");
 }

@@ -45,7 +45,7 @@ static void confirm(struct boot *b)
 
 static void give_up_search(struct boot *b)
 {
-    boot_log(b, LOG_ERR, "the search for the boot disk hangs or keeps failing: restarting");
+    boot_log(b, LOG_ERR, "the search for the system disk hangs or keeps failing: restarting");
     boot_power_shut_down(b, true);
 }
 

@@ -178,7 +178,7 @@ int slots_check_changeable(const struct slots *s, struct err *err)
         return rc;
     if (!s->other->volume.disk)
         return err_set(err, E_UNSUPPORTED,
-                       "the boot disk has no partition %s for a second release: enlarge the disk "
+                       "the system disk has no partition %s for a second release: enlarge the disk "
                        "by 64 MiB and reboot, or reinstall the node",
                        s->other->partition);
     return 0;

@@ -92,9 +92,10 @@ static int enter(const struct operation_call *call, const struct confine *rights
                            json_path_cstr(call->arguments, "path"), err);
     if (rc == 0 && json_path_bool(call->arguments, "protectKeys", false) &&
         is_state_lost_and_found(l, call->data_dir))
-        return err_set(err, E_FORBIDDEN,
-                       "the state disk's lost+found can hold the node's keys: only a user with the "
-                       "rights of cluster-admin can read its files");
+        return err_set(
+            err, E_FORBIDDEN,
+            "the system disk's lost+found can hold the node's keys: only a user with the "
+            "rights of cluster-admin can read its files");
     if (rc == 0)
         rc = unlock(call, l, err);
     if (rc == 0)
