@@ -13,9 +13,9 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
 import hosts  # noqa: E402
+import layers  # noqa: E402
 import pods  # noqa: E402
 import replicated  # noqa: E402
-from pc import run  # noqa: E402
 from replicated import Volume  # noqa: E402
 from waiting import until  # noqa: E402
 
@@ -50,7 +50,7 @@ class Site(replicated.Cluster):
 
     def inspector_files(self) -> dict[str, str]:
         programs = {f"tools/{name}": str(shutil.which(name)) for name in TOOLS}
-        return {**programs, **{path[1:]: path for path in re.findall(r"(/\S+) \(0x", run("ldd", *programs.values()))}}
+        return {**programs, **{path[1:]: path for path in layers.libraries_of(*programs.values())}}
 
     def deploy(self, name: str, count: int, size: str, storage_class: str = "replicated") -> list[str]:
         """A Deployment that prefers PRIMARY. Returns its claims."""

@@ -2,7 +2,6 @@
 
 import base64
 import os
-import re
 import shutil
 import tarfile
 import tempfile
@@ -55,7 +54,7 @@ def image_layer() -> bytes:
     zones = f"usr/share/postgresql/{programs().parent.name}/timezonesets/Default"
     binaries = {server()[1:]: programs() / "postgres", "bin/psql": next(Path("/usr/lib/postgresql").glob("*/bin/psql")), "bin/sqlite3": Path("/usr/bin/sqlite3")}
     files = {**binaries, "bin/busybox": Path("/bin/busybox"), zones: programs().parents[4] / zones, "usr/share/zoneinfo/UTC": Path("/usr/share/zoneinfo/UTC"),
-             **{path[1:]: Path(path) for path in re.findall(r"(/\S+) \(0x", run("ldd", *binaries.values()))}}
+             **{path[1:]: Path(path) for path in layers.libraries_of(*binaries.values())}}
     return layers.tar({**{name: path.read_bytes().replace(b"PRIVATE KEY-----", b"EXAMPLE KEY-----") for name, path in files.items()}, **empty_database(),
                        **{f"bin/{name}": layers.link("busybox") for name in "sh cat chmod cp mv sleep sync".split()},
                        f"usr/lib/postgresql/{programs().parent.name}/lib": {"type": tarfile.DIRTYPE},

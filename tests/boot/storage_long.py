@@ -5,7 +5,6 @@
 Debian's own programs run in a privileged pod, as a storage driver's would."""
 import io
 import os
-import re
 import shutil
 import socket
 import subprocess
@@ -17,6 +16,7 @@ import cluster  # noqa: E402
 import ext4  # noqa: E402
 import incidents  # noqa: E402
 import isolation  # noqa: E402
+import layers  # noqa: E402
 import mischief  # noqa: E402
 import steps  # noqa: E402
 from control import expect  # noqa: E402
@@ -37,7 +37,7 @@ def programs() -> bytes:
     """A tar file of them and their libraries."""
     paths = [*(str(shutil.which(name, path="/usr/sbin:/sbin")) for name in ("cryptsetup", "mkfs.xfs", "modprobe")),
              *(f"{TOOLS}/unpacked/open-iscsi/sbin/{name}" for name in ("iscsid", "iscsiadm"))]
-    libraries = set(re.findall(r"(/\S+) \(0x", subprocess.check_output(["ldd", *paths], text=True)))
+    libraries = set(layers.libraries_of(*paths))
     out = io.BytesIO()
     with tarfile.open(fileobj=out, mode="w", dereference=True) as tar:
         for path in paths:

@@ -6,7 +6,6 @@ tests/docs/blocks_test.py fails for a guide that no call of check() names."""
 import contextlib
 import http.client
 import os
-import re
 import shutil
 import subprocess
 import tempfile
@@ -14,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import emulation
+import layers
 import pod_exec
 from api_client import Api, Object
 from control import KEELSON
@@ -36,7 +36,7 @@ def make_image(archive: Path, root: Path | None = None, arch: str = "amd64") -> 
     """With this machine's BusyBox and OpenSSL, or from a root directory that has them for `arch`."""
     with tempfile.TemporaryDirectory() as own:
         if not root:
-            libraries = re.findall(r"(/\S+) \(0x", subprocess.check_output(["ldd", "/usr/bin/openssl"], text=True))
+            libraries = layers.libraries_of("/usr/bin/openssl")
             for path in BUSYBOX, "/usr/bin/openssl", *libraries:
                 os.makedirs(own + os.path.dirname(path), exist_ok=True)
                 shutil.copy(path, own + path)

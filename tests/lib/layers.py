@@ -3,7 +3,9 @@ import base64
 import gzip
 import io
 import json
+import subprocess
 import tarfile
+from pathlib import Path
 from typing import Any, Callable
 
 import registries
@@ -25,6 +27,10 @@ def tar(entries: dict[str, bytes | dict[str, Any]]) -> bytes:
 
 def link(target: str, kind: bytes = tarfile.SYMTYPE) -> dict[str, Any]:
     return {"type": kind, "linkname": target}
+
+
+def libraries_of(*programs: str | Path) -> list[str]:
+    return subprocess.check_output([Path(__file__).resolve().parents[2] / "image/oci/libraries-of", *programs], text=True).split()
 
 
 def busybox() -> bytes:

@@ -1,7 +1,6 @@
 """Debian's PostgreSQL as an image layer, and a client that costs no process."""
 
 import os
-import re
 import shutil
 import struct
 from pathlib import Path
@@ -36,7 +35,7 @@ def image_layer() -> bytes:
         server, programs().parent / "lib/plpgsql.so", programs().parent / "lib/amcheck.so", share / "timezonesets/Default",
         *share.glob("extension/amcheck*"))}
     files["usr/bin/psql"] = client_program("psql")
-    files.update({path[1:]: Path(path) for path in re.findall(r"(/\S+) \(0x", run("ldd", server, files["usr/bin/psql"]))})
+    files.update({path[1:]: Path(path) for path in layers.libraries_of(server, files["usr/bin/psql"])})
     return layers.tar({**{name: path.read_bytes() for name, path in files.items()}, "usr/share/zoneinfo/UTC": Path("/usr/share/zoneinfo/UTC").read_bytes(),
                        "etc/passwd": f"nobody:x:{NOBODY}:{NOBODY}::/:/bin/false\n".encode()})
 

@@ -4,11 +4,10 @@ import hashlib
 import io
 import json
 import os
-import re
 import shutil
-import subprocess
 import tarfile
 
+from layers import libraries_of
 from testbed import IMAGE
 
 
@@ -22,8 +21,7 @@ def layer(programs: set[str]) -> bytes:
     files = {"/bin/busybox": shutil.which("busybox") or "busybox"}
     for name in programs:
         path = files[os.path.join("/usr/bin", name)] = shutil.which(name) or name
-        needs = subprocess.run(["ldd", path], capture_output=True, text=True, check=False).stdout
-        files.update((library, library) for library in re.findall(r"(/\S+) \(", needs))
+        files.update((library, library) for library in libraries_of(path))
     out = io.BytesIO()
     with tarfile.open(fileobj=out, mode="w") as tar:
         add(tar, "tmp", kind=tarfile.DIRTYPE)
