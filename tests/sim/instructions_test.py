@@ -83,7 +83,7 @@ def check(count, budget, compiler):
 
 def main():
     operations = [word for word in sys.argv[1:] if word != "--write"]
-    compiler = "gcc " + subprocess.check_output(["gcc", "-dumpversion"], text=True).strip()
+    compiler = "gcc " + subprocess.check_output(["gcc", "-dumpfullversion"], text=True).split(".")[0]
     heading, *lines = BUDGETS.read_text().splitlines()
     budgets = {(c, name): int(budget) for c, name, budget in (line.split("\t") for line in lines)}
     if "--write" in sys.argv:

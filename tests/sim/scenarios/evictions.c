@@ -58,7 +58,7 @@ static void taint_removed(void)
 
 /* Pods tolerate it for 300 seconds by default, also through a change of the leader. The object
  * stays until the node has stopped the pod. */
-static void unreachable(void)
+static void unreachable_node(void)
 {
     pod_start("a", WORKER, "", "");
     isolate(WORKER, true);
@@ -79,6 +79,6 @@ static void unreachable(void)
 const struct scenario eviction_scenarios[] = {
     {"eviction/tolerations", ONE_NODE, tolerations},
     {"eviction/taint-removed", ONE_NODE, taint_removed},
-    {"eviction/unreachable", FOUR_NODES, unreachable},
+    {"eviction/unreachable", FOUR_NODES, unreachable_node},
     {0},
 };
