@@ -131,7 +131,7 @@ LINK_fuzz = $(CLANG) -fsanitize=fuzzer,address,undefined $(call HOST_LINK,$(1))
 
 .PHONY: all image release install deb run test test-system test-long check check-asan check-oom check-sim check-cluster check-controllers check-scenarios check-restores check-aging check-churn check-instructions check-boot check-exhaustive check-replicas check-mutants check-qemu soak soak-power unit asan fuzz bench compare lint \
     sanitizer-packages boot-downloads boot-files system-tools host-programs background-programs hardened-programs coverage goals format size help clean deps kernel FORCE
-all: $(BUILD)/keelson
+all: $(BUILD)/keelson $(BUILD)/keelson-pasta
 
 # ---- third-party libraries ----
 # Stamps are named by content, so that checkouts can share $(DEPS).
@@ -260,6 +260,11 @@ $(ZONES):
 TOOLS := $(DEPS)/tools-$(call sum,image/tools.lock image/libraries/tools.mk $(wildcard image/libraries/config/drbd/*) $(HARDENING_FILES))
 $(TOOLS): | $(LIBRARIES)
 	+@flock $(DEPS)/.tools-lock sh -c 'test -d $@ || { $(MAKE) -s -f image/libraries/tools.mk DEPS=$(DEPS) OUT=$@-new && mv $@-new $@; }'
+PASTA := $(DEPS)/pasta-$(call sum,image/pasta.lock image/libraries/pasta.mk $(wildcard image/libraries/config/pasta/*) $(HARDENING_FILES))
+$(PASTA): | $(LIBRARIES)
+	@MAKEFLAGS= flock $(DEPS)/.pasta-lock make -s -f image/libraries/pasta.mk DEPS=$(DEPS) OUT=$@
+$(BUILD)/keelson-pasta: $(PASTA)
+	@mkdir -p $(@D) && cp --remove-destination $< $@
 # Intel's Bluetooth firmware is in firmware-iwlwifi.
 FIRMWARE_amd64 := firmware-realtek firmware-misc-nonfree firmware-iwlwifi firmware-mediatek firmware-bnx2 firmware-bnx2x firmware-qlogic \
     firmware-intel-misc firmware-intel-graphics firmware-amd-graphics intel-microcode amd64-microcode

@@ -1,10 +1,13 @@
-/* Runs pasta(1), with options that all of its versions since March 2023 have. */
+/* Runs pasta(1): the build of image/pasta.lock, or else the host's. The options are those that all
+ * of its versions since March 2023 have. */
 #include <fcntl.h>
+#include <unistd.h>
 
 #include "drivers/dev/dev_int.h"
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/subprocess.h"
+#include "lib/base/str_buffer.h"
 #include "lib/port/file.h"
 
 /* Where Podman has them, and so where pasta's AppArmor profiles allow a namespace. */
@@ -25,6 +28,22 @@ static int name_namespace(int router_fd, struct err *err)
     return 0;
 }
 
+static bool find_own(char ret_path[PATH_MAX])
+{
+    char self[PATH_MAX] = "";
+    const char *slash =
+        readlink("/proc/self/exe", self, sizeof self - 1) > 0 ? strrchr(self, '/') : NULL;
+    return slash &&
+           str_format(ret_path, PATH_MAX, "%.*s/keelson-pasta", (int)(slash - self), self) &&
+           file_exists(FILE_HERE, ret_path);
+}
+
+bool dev_has_own_pasta(void)
+{
+    char path[PATH_MAX];
+    return find_own(path);
+}
+
 int dev_pasta_exec(int router_fd, struct err *err)
 {
     /* clang-format off */
@@ -41,9 +60,12 @@ int dev_pasta_exec(int router_fd, struct err *err)
         "--tcp-ports", "none", "--udp-ports", "none", "--tcp-ns", "none", "--udp-ns", "none",
         NULL};
     /* clang-format on */
+    char own[PATH_MAX];
+    const char *path = find_own(own) ? own : NULL;
     const int rc = name_namespace(router_fd, err);
     if (rc < 0)
         return rc;
-    subprocess_exec(&(struct subprocess){.argv = argv, .streams = {SUBPROCESS_NULL, 2, 2}});
+    subprocess_exec(
+        &(struct subprocess){.path = path, .argv = argv, .streams = {SUBPROCESS_NULL, 2, 2}});
     return err_set_errno(err, "cannot run pasta");
 }

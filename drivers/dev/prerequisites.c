@@ -53,8 +53,9 @@ static void check_tun(struct buf *out)
 
 void dev_check_host(struct buf *out)
 {
-    if (!is_in_path("pasta"))
-        buf_puts(out, "pasta is missing; run: sudo apt install passt\n");
+    if (!dev_has_own_pasta() && !is_in_path("pasta"))
+        buf_puts(out, "keelson-pasta is not in the directory of keelson: install it from the same "
+                      "release or build\n");
     check_tun(out);
     if (geteuid() != 0)
         check_user_namespaces(out);

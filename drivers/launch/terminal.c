@@ -10,6 +10,7 @@
 #include "drivers/launch/launch.h"
 #include "drivers/launch/report.h"
 #include "kernel-glue/abi/mount.h"
+#include "kernel-glue/abi/own_users.h"
 #include "kernel-glue/abi/path.h"
 
 enum { GET_PEER = 0x5441 /* TIOCGPTPEER */, MAGIC_DEVPTS = 0x1cd1 };
@@ -55,7 +56,7 @@ int launch_terminal(struct launch *l, uint32_t uid, struct err *err)
                  (!(l->plan->flags & PLAN_EXEC) && bind_console(l->plan, root, slave) < 0) ||
                  launch_report_send(l->report, REPORT_TERMINAL, master) < 0 || ioctl(slave, TIOCSCTTY, 0) < 0 ||
                  dup2(slave, 0) < 0 || dup2(slave, 1) < 0 || dup2(slave, 2) < 0)
-            rc = err_set_errno(err, "set up terminal");
+            rc = own_users_explain(err, err_set_errno(err, "set up terminal"));
         close(master);
     }
     close(root);

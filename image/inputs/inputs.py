@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Callable, Iterable, Iterator, NamedTuple
 
 TOP = Path(__file__).resolve().parents[2]
-SOURCE_LOCKS = (TOP / "image/deps.lock", TOP / "image/tools.lock")
+SOURCE_LOCKS = (TOP / "image/deps.lock", TOP / "image/tools.lock", TOP / "image/pasta.lock")
 CACHE = Path(os.environ.get("KEELSON_DEPS") or TOP / "build/deps", "downloads")
 LINE = re.compile(r"(\S+) +(\S+) +((?:\w[\w.+~-]*/)+\w[\w.+~-]*) +([0-9a-f]{64}) +([0-9a-f]{40})")
 

@@ -46,7 +46,7 @@ update-lock:
 
 ARTIFACT := build/release/keelson-$(VERSION)-$(ARCH)
 IMAGES := $(ARTIFACT).img.xz $(if $(RPI4),$(ARTIFACT)-rpi4.img.xz)
-ARTIFACTS := $(ARTIFACT) $(IMAGES) $(addprefix $(ARTIFACT),.qcow2 .iso -netboot.efi -container.tar .tar .deb)
+ARTIFACTS := $(ARTIFACT) $(IMAGES) $(addprefix $(ARTIFACT),-pasta .qcow2 .iso -netboot.efi -container.tar .tar .deb)
 release-architecture:
 	@image/inputs/fetch --npm
 	+@$(call build,all,$(ARTIFACTS))
@@ -64,9 +64,9 @@ $(ARTIFACT).qcow2: $(BUILD)/keelson.img
 	@qemu-img convert -c -f raw -O qcow2 $< $@ && qemu-img resize -q $@ 16G
 $(ARTIFACT).tar: $(BUILD)/keelson.efi
 	@image/release/mkrelease $< $(BUILD)/system $(VERSION) "" $@
-$(ARTIFACT).deb: $(BUILD)/keelson
+$(ARTIFACT).deb: $(BUILD)/keelson $(BUILD)/keelson-pasta
 	@image/mkdeb $< $(DEPS) $(VERSION) $@
 $(ARTIFACT): $(BUILD)/keelson
 	@cp $< $@
-$(ARTIFACT).iso $(ARTIFACT)-netboot.efi $(ARTIFACT)-container.tar: $(ARTIFACT)%: $(BUILD)/keelson%
+$(ARTIFACT)-pasta $(ARTIFACT).iso $(ARTIFACT)-netboot.efi $(ARTIFACT)-container.tar: $(ARTIFACT)%: $(BUILD)/keelson%
 	@cp $< $@

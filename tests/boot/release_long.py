@@ -34,7 +34,7 @@ FILES, KEY = BUILD / "release", BUILD / "key.pem"
 VERSION = releases.newer(900)
 NAME = f"keelson-{VERSION}"
 RPI4 = f"{NAME}-arm64-rpi4.img.xz"
-SUFFIXES = ("", ".img.xz", ".qcow2", ".iso", "-netboot.efi", "-container.tar", ".tar", ".deb", ".spdx.json", "-licenses.txt")
+SUFFIXES = ("", "-pasta", ".img.xz", ".qcow2", ".iso", "-netboot.efi", "-container.tar", ".tar", ".deb", ".spdx.json", "-licenses.txt")
 ENV = {k: v for k, v in os.environ.items() if k not in ("BUILD", "DEPS", "ARCH", "MAKEFLAGS", "SOURCE_DATE_EPOCH")}
 BLOCKS_RUN = BUILD / "blocks-run"  # with this release, also by earlier runs of single steps
 
@@ -94,9 +94,10 @@ def sbom(tmp: Path) -> None:
         packages = {p["name"]: p for p in json.loads(text)["packages"]}
         assert {"musl", "openssl", "llhttp", "libgcc", "e2fsprogs", "kmod", "drbd-utils", "restic", "libc6", f"linux-image-{arch}", "firmware-realtek", "systemd-boot-efi",
                 "tzdata", "ca-certificates", "preact", "@xterm/xterm", "@esbuild/linux-arm64"} < set(packages), list(packages)
-        for part in "SPDXRef-raspi-firmware", "SPDXRef-u-boot-rpi":
-            holders = [r["spdxElementId"] for r in json.loads(text)["relationships"] if r["relatedSpdxElement"] == part]
-            assert holders == ([f"SPDXRef-{RPI4}"] if arch == "arm64" else []), holders
+        rpi4 = [RPI4] if arch == "arm64" else []
+        for part, files in ("raspi-firmware", rpi4), ("u-boot-rpi", rpi4), ("passt", [f"{NAME}-{arch}-pasta", f"{NAME}-{arch}.deb"]):
+            holders = [r["spdxElementId"] for r in json.loads(text)["relationships"] if r["relatedSpdxElement"] == f"SPDXRef-{part}"]
+            assert holders == [f"SPDXRef-{file}" for file in files], holders
         licenses = (FILES / f"{NAME}-{arch}-licenses.txt").read_text()
         assert "GNU GENERAL PUBLIC LICENSE" in licenses
         for name, p in packages.items():

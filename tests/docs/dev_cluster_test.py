@@ -17,7 +17,8 @@ PAGE = "docs/develop/dev-cluster.md"
 class Terminal(pages.Shell):
     def __init__(self, host: dev_host.Host) -> None:
         self.host, self.user, self.done, self.printed = host, host.user, set(), {}
-        os.rename(self.user.binary, self.user.home / "keelson-1.0.0-amd64")
+        for suffix in "", "-pasta":
+            os.rename(self.user.binary + suffix, self.user.home / f"keelson-1.0.0-amd64{suffix}")
         (self.user.home / "app.tar").write_bytes(dev_host.archive("busybox"))
         self.user.env.update(VERSION="1.0.0", ARCH="amd64", WEB_IMAGE="registry.test/web:1")
 
@@ -30,7 +31,7 @@ class Terminal(pages.Shell):
 def a_user_gets_from_the_binary_to_a_deployment_that_responds(t: Terminal) -> None:
     t.run(PAGE, "1. Install")
     said = t.run(PAGE, "2. Start a cluster")
-    assert "/ui/#code=" in said and " Ready " in said, said
+    assert "/ui/#code=" in said and " Ready " in said and "Warning" not in said, said
     said = t.run(PAGE, "3. Deploy an app")
     assert said.endswith("v1\n"), said
 
@@ -47,7 +48,7 @@ def an_image_is_loaded_into_three_nodes(t: Terminal) -> None:
 
 def a_node_stops_and_starts(t: Terminal) -> None:
     said = t.run(PAGE, "Rehearse a node failure")
-    assert "Stopped node2" in said and "are Ready" in said, said
+    assert "Stopped node2" in said and "Started the nodes" in said, said
 
 
 def a_file_sets_the_service_cidr(t: Terminal) -> None:

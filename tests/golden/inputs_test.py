@@ -57,6 +57,7 @@ class World:
         shutil.copytree(TOP / "image", directory / "image")
         self.lock.write_text("# a comment\n")
         (directory / "image/tools.lock").write_text("")
+        (directory / "image/pasta.lock").write_text("")
         (directory / "image/fixes.lock").write_text("")
         (directory / "apt.conf").write_text('Dir::Etc::parts "/dev/null";\nDir::Etc::main "/dev/null";\n')
         server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(QuietHandler, directory=str(directory / "www")))

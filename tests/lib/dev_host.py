@@ -186,6 +186,7 @@ class Host:
         self.dir.chmod(0o755)
         (self.dir / "bin").mkdir()
         link_binary(self.dir / "bin/keelson")
+        shutil.copy(f"{cluster.BUILD}/keelson-pasta", self.dir / "bin")
         shutil.copy(f"{cluster.TOP}/build/tools/kubectl", self.dir / "bin")
         replace("/etc/passwd", f"root:x:0:0::/root:/bin/sh\n{USER}:x:{UID}:{UID}::/nonexistent:/bin/sh\n")
         for name in ("subuid", "subgid"):

@@ -38,7 +38,7 @@ def each_program_is_hardened(b: Build) -> None:
     tools = max(b.deps.glob("tools-*/modprobe"), key=lambda p: p.stat().st_mtime).parent
     assert (b.path / "shim.elf").read_bytes() in (b.path / "keelson").read_bytes(), "another shim is embedded"
     assert (b.path / "keelson").stat().st_size <= MAX_BINARY_BYTES, "the binary is too large"
-    for program in b.path / "keelson", b.path / "shim.elf", *(tools / name for name in TOOLS):
+    for program in b.path / "keelson", b.path / "shim.elf", b.path / "keelson-pasta", *(tools / name for name in TOOLS):
         headers = output("readelf", "-ldW", program)
         for pattern in "file type is DYN", "GNU_RELRO", "BIND_NOW", "GNU_STACK .* RW ":
             assert re.search(pattern, headers), f"{program} lacks {pattern}"

@@ -41,7 +41,7 @@ int access_update_kubeconfig(struct session *s, const struct access_credential *
                              bool with_ca, struct err *err) MUST_CHECK;
 
 /* A cluster, a user and a context of one name. A file's entries of that name are these only if the
- * server has one of the ports. */
+ * server is one of the ports of 127.0.0.1. */
 struct access_context {
     const char *name;
     const struct json *ports; /* numbers: the server's current port, and its former ones */

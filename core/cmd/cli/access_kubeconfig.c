@@ -172,8 +172,9 @@ static bool has_entries(const struct json *root, const char *name)
 static bool has_own_entries(const struct json *root, const struct access_context *c)
 {
     const struct json *cluster = find_entry(root, "clusters", c->name, NULL);
-    const char *colon = strrchr(json_path_cstr(cluster, "cluster.server"), ':');
-    const long port = colon ? strtol(colon + 1, NULL, 10) : -1;
+    const struct str server = json_path_str(cluster, "cluster.server");
+    const struct str local = STR("https://127.0.0.1:");
+    const long port = str_starts(server, local) ? strtol(server.p + local.n, NULL, 10) : -1;
     const struct json *own = json_first(c->ports);
     while (own && json_i64(own, 0) != port)
         own = own->next;

@@ -20,7 +20,8 @@ static int require_cluster(const struct dev_cluster *c, int opened, struct err *
 {
     if (opened < 0 || c->settings)
         return opened;
-    return err_set(err, E_NOT_FOUND, "there is no cluster %s; see: keelson dev list", c->name);
+    return err_set(err, E_NOT_FOUND, "there is no cluster %s; %ssee: keelson dev list", c->name,
+                   str_starts(str_of(c->name), STR("node")) ? "name a node with --node, or " : "");
 }
 
 /* Returns a bit for each node that --node names; without it, for all. */
@@ -83,7 +84,7 @@ static int start(struct dev_cluster *c, struct session *s, const struct args *ar
                       "Started. No node is Ready while node1, which has the API, is stopped.");
     else if ((rc = dev_wait(c, s, -1, NULL, args_duration_ms(args, FLAG_TIMEOUT, DEV_TIMEOUT_MS),
                             err)) == 0)
-        terminal_line(stderr, "The running nodes of the cluster %s are Ready.", c->name);
+        terminal_line(stderr, "Started the nodes of the cluster %s.", c->name);
     return rc;
 }
 

@@ -55,6 +55,8 @@ int dev_parse_ports(const char *text, struct dev_ports *ret_ports, struct err *e
 /* The keys of --config, or none for "". */
 int dev_config_read(struct arena *a, const char *path, struct json **ret_keys,
                     struct err *err) MUST_CHECK;
+/* Gives new keys the `cluster` section with which c was created. -E_CONFLICT: theirs differs. */
+int dev_config_inherit(const struct dev_cluster *c, struct json *keys, struct err *err) MUST_CHECK;
 /* The text for node1, or with a token for the workers. keys may be NULL. */
 int dev_config_format(struct arena *a, const struct json *keys, const char *token,
                       const char **ret_text, struct err *err) MUST_CHECK;
@@ -74,8 +76,8 @@ int dev_lock_kubeconfig(struct arena *a, const char *path, bool create, int *ret
                         struct err *err) MUST_CHECK;
 
 /* Opens the session as the cluster's administrator, and returns once every node that is not stopped
- * is Ready and pods can be created. channel: of dev_start, with the workers' token; -1 for a
- * running cluster. */
+ * is Ready, or with network.cni responds, and pods can be created. channel: of dev_start, with the
+ * workers' token; -1 for a running cluster. */
 int dev_wait(const struct dev_cluster *c, struct session *s, int channel, const char *token,
              int64_t timeout_ms, struct err *err) MUST_CHECK;
 

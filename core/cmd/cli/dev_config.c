@@ -1,7 +1,9 @@
 /* The keelson.yaml of a development cluster's nodes. See dev.h. */
 #include "cmd/cli/config_file.h"
 #include "cmd/cli/dev.h"
+#include "lib/ipc/cluster_net.h"
 #include "lib/port/net_prefix.h"
+#include "machine/config/config.h"
 
 #define FIRST_NODE_API DEV_NETWORK "11:6443"
 #define OWN_CIDR       DEV_NETWORK "0/23"
@@ -22,6 +24,17 @@ static int check_keys(const struct json *keys, struct err *err)
     return 0;
 }
 
+static int refuse_kind(struct arena *a, const char *path, struct str text, struct err *err)
+{
+    struct json *keys;
+    if (config_parse_yaml(a, text, &keys, NULL, NULL) < 0 ||
+        !str_starts(json_path_str(keys, "apiVersion"), STR("kind.x-k8s.io/")))
+        return 0;
+    return err_set(err, E_INVALID,
+                   "%s is for kind; docs/start/kind.md lists the flags and keys in its place",
+                   path);
+}
+
 int dev_config_read(struct arena *a, const char *path, struct json **ret_keys, struct err *err)
 {
     struct str text;
@@ -29,9 +42,26 @@ int dev_config_read(struct arena *a, const char *path, struct json **ret_keys, s
     if (!path[0])
         return 0;
     const int rc = config_file_read(a, path, &text, err)
+                       ?: refuse_kind(a, path, text, err)
                        ?: config_file_parse(a, path, text, ret_keys, err)
                        ?: check_keys(*ret_keys, err);
     return rc < 0 ? err_wrap(err, rc, "--config") : 0;
+}
+
+int dev_config_inherit(const struct dev_cluster *c, struct json *keys, struct err *err)
+{
+    const struct json *fixed = json_path(c->settings, "config.cluster");
+    struct cluster_fault fault;
+    struct cluster_net net;
+    struct err why = {0};
+    if (cluster_net_read(fixed, &net, &fault) &&
+        cluster_net_compare(json_get(keys, "cluster"), &net, &why) < 0)
+        return err_set(err, E_CONFLICT, "%s, or first run: keelson dev down %s", why.text, c->name);
+    if (fixed)
+        json_set(c->arena, keys, "cluster", json_clone(c->arena, fixed));
+    else
+        json_remove(keys, "cluster");
+    return 0;
 }
 
 int dev_config_format(struct arena *a, const struct json *keys, const char *token,

@@ -240,6 +240,9 @@ static int check_host(struct err *err)
     struct str rest, line;
     buf_init(&missing, 64 * 1024);
     dev_check_host(&missing);
+    if (!buf_len(&missing) && !dev_has_own_pasta())
+        terminal_line(stderr, "Warning: keelson-pasta is not in the directory of keelson, so the "
+                              "host's pasta is used, with which pods' connections can hang.");
     if (!buf_len(&missing))
         return 0;
     for (rest = str_trim(buf_str(&missing)); str_split(&rest, '\n', &line) && rest.p;)
@@ -251,6 +254,10 @@ static int apply_flags(struct up *u, bool running, struct err *err)
 {
     struct dev_cluster *c = &u->cluster;
     const bool exists = c->settings;
+    struct json *keys = json_get(u->given, "config");
+    const int rc = exists && keys ? dev_config_inherit(c, keys, err) : 0;
+    if (rc < 0)
+        return rc;
     if (!exists)
         json_set_i64(c->arena, c->settings = json_new(c->arena, JSON_OBJECT), "nodes", 1);
     for (const struct json *m = json_first(u->given); m; m = m->next) {

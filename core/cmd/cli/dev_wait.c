@@ -81,6 +81,11 @@ static int is_token_signed(struct session *s, const char *key, struct err *err)
     return rc;
 }
 
+static int kubelet_responds(struct session *s, const char *name, struct err *err)
+{
+    return responds(s, session_path(s, "/api/v1/nodes/", name, "/proxy/healthz"), err);
+}
+
 /* After a restart the condition is the old one, so the kubelet has to respond too. */
 static int is_ready(struct session *s, const char *name, struct err *err)
 {
@@ -91,7 +96,7 @@ static int is_ready(struct session *s, const char *name, struct err *err)
     if (!node_is_ready(node))
         return err_set(err, E_AGAIN, "%s is not Ready: %s", name,
                        json_path_cstr(condition_find(node, "Ready"), "message"));
-    return responds(s, session_path(s, "/api/v1/nodes/", name, "/proxy/healthz"), err);
+    return kubelet_responds(s, name, err);
 }
 
 int dev_session_open(const struct dev_cluster *c, struct session *s, struct err *err)
@@ -138,6 +143,7 @@ int dev_wait(const struct dev_cluster *c, struct session *s, int channel, const 
 {
     const struct wait w = {c, s, channel, now_ms(), timeout_ms};
     const int nodes = (int)json_path_i64(c->settings, "nodes", 1);
+    const bool cni = json_path_bool(c->settings, "config.network.cni", false);
     int rc = open_session(&w, err);
     if (rc == 0)
         rc = wait_until(&w, responds, "/readyz", err);
@@ -145,9 +151,13 @@ int dev_wait(const struct dev_cluster *c, struct session *s, int channel, const 
         rc = start_workers(&w, token, err);
     for (int i = 1; rc == 0 && i <= nodes; i++)
         if (!dev_node_is_stopped(c->dir_fd, (unsigned)i - 1))
-            rc = wait_until(&w, is_ready, arena_printf(c->arena, "node%d", i), err);
+            rc = wait_until(&w, cni ? kubelet_responds : is_ready,
+                            arena_printf(c->arena, "node%d", i), err);
     if (rc == 0)
         rc = wait_until(&w, responds, "/api/v1/namespaces/default/serviceaccounts/default", err);
     progress_clear(&s->progress);
+    if (rc == 0 && cni)
+        terminal_line(stderr, "With network.cni, a node is Ready only once it has your CNI plugin. "
+                              "Check with: kubectl get nodes");
     return rc;
 }

@@ -1,4 +1,5 @@
 /* `keelson image load`: archives of images into the nodes' image stores, through the API. */
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "cmd/cli/commands.h"
@@ -6,7 +7,6 @@
 #include "cmd/cli/session.h"
 #include "cmd/cli/spool.h"
 #include "lib/port/fd.h"
-#include "lib/port/file.h"
 
 static int load_into(struct session *s, const char *node, const struct session_upload *upload,
                      struct err *err)
@@ -101,13 +101,15 @@ static int load_archive(struct session *s, const char *node, const struct sessio
                : load_into_each(s, nodes, upload, err);
 }
 
+/* An image often has the name of the directory that it is built from. */
 static bool is_image_name(const char *word)
 {
     static const char *const endings[] = {".tar", ".tgz", ".gz", ".zst"};
+    struct stat st;
     for (size_t i = 0; i < sizeof endings / sizeof endings[0]; i++)
         if (str_ends(str_of(word), str_of(endings[i])))
             return false;
-    return !strchr("-./", word[0]) && !file_exists(FILE_HERE, word);
+    return !strchr("-./", word[0]) && (stat(word, &st) < 0 || S_ISDIR(st.st_mode));
 }
 
 /* From the first engine that has it. Without a tag, Docker would save all of the name's tags. */

@@ -292,8 +292,9 @@ static int explain_status(struct session *s, struct err *err)
 static int explain_silence(const struct session *s, int rc, struct err *err)
 {
     const char *name = s->config.cluster.name;
+    /* An entry with a dot was renamed, because it is another cluster's. */
     if (!session_is_transient(rc) || s->status || s->flags.server || !err ||
-        !str_starts(str_of(name), STR(DEV_CONTEXT_PREFIX)))
+        !str_starts(str_of(name), STR(DEV_CONTEXT_PREFIX)) || strchr(name, '.'))
         return rc;
     const struct err before = *err;
     return err_set(err, -rc, "%s; if the cluster is stopped, run: keelson dev up %s", before.text,

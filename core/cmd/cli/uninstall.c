@@ -53,6 +53,8 @@ static const char *const installed_files[] = {UNIT_BELOW_PREFIX,
                                               "/share/zsh/vendor-completions/_keelson",
                                               "/share/fish/vendor_completions.d/keelson.fish",
                                               "/share/doc/keelson",
+                                              "/share/man/man1/keelson-pasta.1.gz",
+                                              "/bin/keelson-pasta",
                                               "/bin/kubectl-keelson",
                                               "/bin/keelson"};
 

@@ -257,8 +257,8 @@ static int ask_each(struct pull *p, ask_fn *ask, void *ctx, int64_t *ret_pause_m
         if (pause >= 0 && (*ret_pause_ms < 0 || pause < *ret_pause_ms))
             *ret_pause_ms = pause;
     }
-    if (rc == -E_UNAVAILABLE && !answered && !other.text[0] && is_own_host(&reported->url))
-        err_set(&other, E_UNAVAILABLE, "that is the node itself: a development cluster needs --host-port %u for its host's registry",
+    if (rc == -E_UNAVAILABLE && !answered && !reported->mirror && is_own_host(&reported->url))
+        err_set(&other, E_UNAVAILABLE, "that is the node itself: use keelson image load, or --host-port %u for the registry of a development cluster's host",
                 reported->url.port);
     return rc < 0 ? err_set(err, -rc, "%s%s%s", chosen.text, other.text[0] ? "; " : "", other.text) : 0;
 }

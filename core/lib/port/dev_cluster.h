@@ -69,6 +69,8 @@ struct dev_plan {
 
 /* Appends a line for each missing prerequisite, with the command that provides it. */
 void dev_check_host(struct buf *out);
+/* Whether keelson-pasta is beside this program. If not, clusters use the host's pasta. */
+bool dev_has_own_pasta(void);
 
 /* Opens a directory, and locks it against other commands until the descriptor is closed. create:
  * makes it if it is missing, with mode 0700. -E_NOT_FOUND. -E_AGAIN: it is locked, and !wait. */

@@ -63,7 +63,7 @@ def wait_served() -> None:
 
 
 def find(host: Host, name: str) -> int:
-    return next(pid for pid, title in host.processes().items() if title.removesuffix(".avx2").replace("passt", "pasta") == name)
+    return next(pid for pid, title in host.processes().items() if title.removeprefix("keelson-") == name)
 
 
 def a_cluster_starts_offline_and_follows_the_host_online(host: Host) -> None:
@@ -317,11 +317,12 @@ def each_missing_prerequisite_gets_one_message_with_its_command(host: Host) -> N
     refusal(*(line.format("/usr/bin/newgidmap") for line in hide), "run: sudo apt install uidmap")
     refusal("chmod 600 /run/net/tun", "chmod 666 /run/net/tun", "run: sudo chmod 666 /dev/net/tun")
     path, user.env["PATH"] = user.env["PATH"], f"{host.dir}/few"
-    sh(f"mkdir {host.dir}/few; ln -s /usr/bin/sh /usr/bin/setpriv {host.dir}/few")
+    sh(f"mkdir {host.dir}/few; ln -s /usr/bin/sh /usr/bin/setpriv {host.dir}/few; mv {host.dir}/bin/keelson-pasta {host.dir}")
     try:
-        refusal("mv /run/net/tun /run/net/away", "mv /run/net/away /run/net/tun", "run: sudo apt install passt", "run: sudo modprobe tun")
+        refusal("mv /run/net/tun /run/net/away", "mv /run/net/away /run/net/tun", "keelson-pasta is not in the directory", "run: sudo modprobe tun")
     finally:
         user.env["PATH"] = path
+        sh(f"mv {host.dir}/keelson-pasta {host.dir}/bin")
     for name, off, on in (("user/max_user_namespaces", 0, 16384), ("kernel/unprivileged_userns_clone", 0, 1)):
         folder = f"/proc/sys/{os.path.dirname(name)}"
         refusal(f"mount -t tmpfs fake {folder}; echo {off} >/proc/sys/{name}", f"umount {folder}", f"run: sudo sysctl {name.replace('/', '.')}={on}")
@@ -364,13 +365,14 @@ def mistakes_are_named(host: Host) -> None:
     user.keelson("dev", "down", "link")
     user.run("sh", "-ec", f"rmdir precious/kept; cd {user.clusters}; rmdir notes/kept notes; rm link")
 
-    fake = host.dir / "bin/pasta"
+    own, fake = (host.dir / "bin/keelson-pasta").rename(host.dir / "keelson-pasta"), host.dir / "bin/pasta"
     fake.write_text("#!/bin/sh\necho refusing to start >&2; exit 3\n")
     fake.chmod(0o755)
     try:
-        has(user.keelson("dev", "up", status=1), "pasta exited with status 3", "launcher.log", "refusing to start")
+        has(user.keelson("dev", "up", status=1), "the host's pasta is used", "pasta exited with status 3", "launcher.log", "refusing to start")
     finally:
         fake.unlink()
+        own.rename(host.dir / "bin/keelson-pasta")
     user.run("sh", "-c", "echo 'clusters: 7' >broken")
     has(user.keelson("dev", "up", "--kubeconfig", "broken", status=1), "broken", "expected a list")
     has(user.keelson("dev", "up", "--timeout", "1ms", status=1), "timed out", "the logs are in")

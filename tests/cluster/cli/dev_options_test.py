@@ -6,7 +6,10 @@ Arguments select steps by a part of their names. Needs root."""
 import hashlib
 import json
 import os
+import socket
 import sys
+import threading
+import time
 from pathlib import Path
 from typing import Any
 
@@ -15,7 +18,7 @@ import dev_host  # noqa: E402
 import layers  # noqa: E402
 import pods  # noqa: E402
 import steps  # noqa: E402
-from dev_host import SUBORDINATE, UID, USER, Host, replace  # noqa: E402
+from dev_host import OUTSIDE, SUBORDINATE, UID, USER, Host, replace  # noqa: E402
 from pods import inside, same  # noqa: E402
 from waiting import until  # noqa: E402
 
@@ -76,11 +79,13 @@ def image(api: Any, name: str, owner: int = 0) -> bytes:
 def mistakes_name_the_way_on(host: Host) -> None:
     user = host.user
     has(user.keelson("dev", "up", "--kubeconfig", "-", status=2), "keelson dev kubeconfig")
-    for text, expected in [("nonsense: 1", "nonsense"), ("name: mine", "remove name"), ("cluster: {pod_cidr: 10.242.0.0/15}", "10.243.0.0/23")]:
+    for text, expected in [("nonsense: 1", "nonsense"), ("name: mine", "remove name"), ("cluster: {pod_cidr: 10.242.0.0/15}", "10.243.0.0/23"),
+                           ("{kind: Cluster, apiVersion: kind.x-k8s.io/v1alpha4}", "docs/start/kind.md")]:
         write(host, "wrong.yaml", text + "\n")
         has(user.keelson("dev", "up", "--config", "wrong.yaml", status=2), "--config", expected)
     for command in ("start", "kubeconfig"):
         has(user.keelson("dev", command, status=1), "there is no cluster default")
+    has(user.keelson("dev", "stop", "node2", status=1), "--node")
 
 
 def the_nodes_get_the_keys_of_the_file(host: Host) -> None:
@@ -101,8 +106,10 @@ def pods_reach_the_host_by_name_while_it_has_no_name_server(host: Host) -> None:
 
 def a_pull_from_the_hosts_registry_names_the_flag(host: Host) -> None:
     api = host.user.api()
-    api.apply(pods.pod("pulled", container={"image": "localhost:5000/web:1", "imagePullPolicy": "Always"}))
-    pods.wait_event(api, "pulled", "--host-port 5000")
+    for name, reference in ("pulled", "localhost:5000/web:1"), ("built", "localhost/web:1"):
+        api.apply(pods.pod(name, container={"image": reference, "imagePullPolicy": "Always"}))
+    pods.wait_event(api, "built", "keelson image load")
+    pods.wait_event(api, "pulled", "keelson image load, or --host-port 5000")
 
 
 def one_node_stops_and_starts(host: Host) -> None:
@@ -131,6 +138,7 @@ def images_load_from_archives_and_engines(host: Host) -> None:
     for path in ("a.tar", "b.tar", "docker/both:1", "podman/only:latest"):
         write(host, path, image(api, os.path.basename(path).replace(".tar", ":1")))
     write(host, "podman/both:1", "not an archive")
+    user.run("mkdir", "only")
     said = user.keelson("image", "load", "a.tar", "b.tar", "both:1", "only")
     has(said, *(f"node{n}: docker.io/library/{name} " for n in (1, 2) for name in ("a:1", "b:1", "both:1", "only:latest")))
     has(user.keelson("image", "load", "missing:1", status=1), "no such file", "neither Docker nor Podman")
@@ -165,6 +173,28 @@ def a_stopped_cluster_keeps_its_keys_and_tmp_and_prints_its_kubeconfig(host: Hos
     has(user.run("kubectl", "--kubeconfig", "printed", "get", "nodes", "-l", "disk=ssd"), "node1", "node2")
     until(lambda: inside(user.api(), "web", "cat /v/starts"), lambda said: said == "start\n" * 3)
     has((user.clusters / "default/node2/etc/keelson/keelson.yaml").read_text(), "--config", "ssd")
+
+
+def the_keys_change_except_for_those_of_the_cluster(host: Host) -> None:
+    user = host.user
+    write(host, "other.yaml", "cluster: {service_cidr: 172.22.0.0/16}\n")
+    for text, label in ("node: {labels: {disk: hdd}}\n", "disk=hdd"), (CONFIG % "nvme", "disk=nvme"):
+        user.keelson("dev", "stop")
+        has(user.keelson("dev", "up", "--config", "other.yaml", status=1), "created with 172.21.0.0/16", "keelson dev down default")
+        write(host, "keelson.yaml", text)
+        for _ in range(2):
+            user.keelson("dev", "up", "--config", "keelson.yaml")
+        until(lambda: user.run("kubectl", "get", "nodes", "-o", "name", "-l", label), lambda said: len(said.split()) == 2)
+    down(host)
+
+
+def a_cluster_starts_before_it_has_its_cni_plugin(host: Host) -> None:
+    user = host.user
+    write(host, "cni.yaml", "network: {cni: true}\n")
+    has(user.keelson("dev", "up", "--nodes", 2, "--config", "cni.yaml"), "your CNI plugin")
+    user.keelson("image", "load", "-", stdin=dev_host.archive("busybox"))
+    run_pod(user.api(), "installer", node="node2", hostNetwork=True)
+    same(user.run("kubectl", "get", "nodes").count("NotReady"), 2)
     down(host)
 
 
@@ -176,8 +206,9 @@ def all_subordinate_ids_are_used_and_others_are_explained(host: Host) -> None:
     run_pod(api, "within", securityContext={"runAsUser": 1000500})
     same(inside(api, "within", "cat /proc/self/uid_map").split(), f"0 {UID} 1 1 {SUBORDINATE} 1000000 1000001 2000000 1000".split())
     api.apply(pods.pod("user", nodeName="node1", securityContext={"runAsUser": 1000680000}),
-              pods.pod("group", nodeName="node1", securityContext={"fsGroup": 1000680000}, volume={"emptyDir": {}}))
-    for name in ("user", "group"):
+              pods.pod("group", nodeName="node1", securityContext={"fsGroup": 1000680000}, volume={"emptyDir": {}}),
+              pods.pod("terminal", nodeName="node1", securityContext={"runAsUser": 1000680000}, container={"stdin": True, "tty": True}))
+    for name in ("user", "group", "terminal"):
         pods.wait_event(api, name, "/etc/subuid")
     user.keelson("image", "load", "-", stdin=image(api, "within:1", 100000))
     has(user.keelson("image", "load", "-", stdin=image(api, "beyond:1", 1000680000), status=1), "1000680000", "/etc/subuid")
@@ -220,11 +251,54 @@ def no_kubeconfig_loses_an_entry(host: Host) -> None:
     assert "Warning" not in user.keelson("dev", "up")
     same(view(CONTEXT)[0]["tls-server-name"], "kubernetes")
     user.keelson("dev", "up", "--kubeconfig", "second")
-    write(host, "second", FOREIGN)
+    same_port = FOREIGN.replace(":6443", ":" + user.api().server.split(":")[1])
+    write(host, "second", same_port)
     has(user.keelson("dev", "down"), "keeps its entries")
     same((view(f"{CONTEXT}.1"), view("other")), before)
-    same((user.home / "second").read_text(), FOREIGN)
+    same((user.home / "second").read_text(), same_port)
     same(user.run("kubectl", "config", "get-contexts", "-o", "name").split(), [f"{CONTEXT}.1", "other"])
+
+
+def connections_to_the_outside_end_as_on_the_host(host: Host) -> None:
+    """Debian 12's pasta repeats a late reply to a client that has closed its side, and leaves a refused one waiting."""
+    def respond(listener: socket.socket) -> None:
+        def reply(client: socket.socket) -> None:
+            with client:
+                client.sendall(b"reply\n")
+        while True:
+            client = listener.accept()[0]
+            while client.recv(4096):
+                pass
+            threading.Timer(1, reply, [client]).start()
+    host.connect()
+    with host.outside():
+        threading.Thread(target=respond, args=[socket.create_server((OUTSIDE, 7001))], daemon=True).start()
+        dev_host.serve_names(OUTSIDE, {"other.test": OUTSIDE})
+    api = up(host)
+    run_pod(api, "client")
+    has(inside(api, "client", f"timeout 60 nc {OUTSIDE} 7009 </dev/null 2>&1; true"), "refused")
+    said = inside(api, "client", f"for i in $(seq 20); do (echo request | timeout 60 nc {OUTSIDE} 7001 && echo ended) & done; wait")
+    same(sorted(said.split()), ["ended"] * 20 + ["reply"] * 20)
+    has(inside(api, "client", f"nslookup -type=a other.test. {OUTSIDE}"), f"Address: {OUTSIDE}\n")
+    same([name for name in host.processes().values() if "pas" in name], ["keelson-pasta"])
+
+
+def uploads_do_not_stall(host: Host) -> None:
+    """The receiver pauses, so that pasta's socket fills up."""
+    def receive(listener: socket.socket) -> None:
+        while True:
+            with listener.accept()[0] as client:
+                size = 0
+                while part := client.recv(1 << 16):
+                    size += len(part)
+                    time.sleep(0.001)
+                client.sendall(b"%d\n" % size)
+    with host.outside():
+        threading.Thread(target=receive, args=[socket.create_server((OUTSIDE, 7002))], daemon=True).start()
+    upload = f"head -c 1000000 /dev/zero | nc {OUTSIDE} 7002"
+    said = inside(host.user.api(), "client", f"for i in $(seq 40); do {upload}; done")
+    same(said.split(), ["1000000"] * 40)
+    down(host)
 
 
 def main() -> int:
@@ -237,9 +311,10 @@ def main() -> int:
     groups = [[mistakes_name_the_way_on],
               [the_nodes_get_the_keys_of_the_file, pods_reach_the_host_by_name_while_it_has_no_name_server,
                a_pull_from_the_hosts_registry_names_the_flag, one_node_stops_and_starts, images_load_from_archives_and_engines,
-               copies_follow_the_host, a_stopped_cluster_keeps_its_keys_and_tmp_and_prints_its_kubeconfig],
+               copies_follow_the_host, a_stopped_cluster_keeps_its_keys_and_tmp_and_prints_its_kubeconfig,
+               the_keys_change_except_for_those_of_the_cluster], [a_cluster_starts_before_it_has_its_cni_plugin],
               [all_subordinate_ids_are_used_and_others_are_explained], [with_keep_id_the_users_own_id_owns_the_mount],
-              [no_kubeconfig_loses_an_entry]]
+              [no_kubeconfig_loses_an_entry], [connections_to_the_outside_end_as_on_the_host, uploads_do_not_stall]]
     failed = False
     for group in groups:  # the steps of one share a cluster
         if any(word in step.__name__ for word in sys.argv[1:] or [""] for step in group) and steps.run(group, host):
