@@ -71,8 +71,8 @@ def released_commands_parse_as_before(_):
 def the_overview_is_one_screen(_):
     text = keelson("--help").stdout
     expect(text == keelson("help").stdout == keelson("-h").stdout, "it differs between its three names")
-    expect(len(text.splitlines()) <= 56 and max(map(len, text.splitlines())) <= 80, text)
-    listed = re.findall(r"^  ([a-z-]+)  ", text, re.M)
+    expect(len(text.splitlines()) <= 40 and max(map(len, text.splitlines())) <= 80, text)
+    listed = re.findall(r"^  ([a-z-]+)  ", text, re.M) + ", ".join(re.findall(r"^[\w ]+:  +(.*)", text, re.M)).split(", ")
     expect(sorted(listed) == sorted({c.words[0] for c in command_help.read()}), listed)
     alone = keelson()
     expect((alone.returncode, alone.stdout) == (2, "") and text in alone.stderr, alone)
@@ -83,6 +83,8 @@ def each_command_has_its_help(_):
         for words in (["help", *c.words], [*c.words, "--help"], [*c.words, "-h"], ["--context", "a", *c.words, "-h"]):
             p = keelson(*words)
             expect((p.returncode, p.stdout.strip(), p.stderr) == (0, c.help, ""), f"{words}: {p}")
+        if len(c.words) == 2 and c.words[0] != "backup":  # `backup help` names a file.
+            expect(keelson(c.words[0], "help", c.words[1]).stdout.strip() == c.help, c.name)
         expect(c.subcommands or any(f"keelson {c.name}" in e for e in c.examples), f"{c.name} has no example")
         long = [line for line in c.help.splitlines() if len(line) > 80 and line.strip() not in [*c.examples, *c.usage, *c.manual]]
         expect(not long, long)
@@ -110,7 +112,7 @@ def each_mistake_points_to_the_commands_help(_):
         expect_mistake([*c.words, STOP], c.name, *[STOP][:bool(c.examples)])
         if not c.examples:
             expect_mistake(c.words, c.name, *c.subcommands)
-            expect_mistake([*c.words, "nonsense"], c.name, "'nonsense'")
+            expect_mistake([*c.words, "nonsense"], c.name, "'nonsense'", *c.subcommands)
             continue
         if "..." not in c.usage[0].replace("[FLAG...]", ""):
             expect_mistake([*c.words, *"abcd"], c.name, "unexpected argument")
@@ -129,6 +131,15 @@ def each_failure_goes_to_standard_error(_):
             words = shlex.split(re.search(r"keelson ([^|>)]*)", c.examples[0])[1])
             p = keelson(*words, "--kubeconfig", "missing")
             expect((p.returncode, p.stdout) == (3 if c.name == "health" else 1, "") and p.stderr.startswith("keelson: "), p)
+            expect("keelson help" not in p.stderr, f"help is of no use here: {p.stderr}")
+
+
+def a_missing_privilege_is_no_usage_error(directory):
+    os.chmod(directory, 0o755)
+    with open(KEELSON, "rb") as program:  # Its directory may be closed to that user.
+        p = subprocess.run([f"/proc/self/fd/{program.fileno()}", "run", "--data", "data"], pass_fds=[program.fileno()], capture_output=True,
+                           text=True, timeout=DEADLINE, user=65534 if os.geteuid() == 0 else None)
+    expect(p.returncode == 2 and "requires root" in p.stderr and "keelson help" not in p.stderr, p)
 
 
 def typos_get_suggestions(_):
@@ -147,6 +158,17 @@ def typos_get_suggestions(_):
     expect_mistake(["health", "-kubeconfig", "a"], "health", "'--kubeconfig'")
     expect("did you mean" not in keelson("nonsense").stderr, "a far word has a suggestion")
     expect("\x1b" not in keelson("\x1b[2J").stderr, "an argument is not escaped")
+
+
+def habits_of_other_programs_lead_to_the_command(_):
+    for words, name, advice in (("create cluster --name a", "", "'dev up'"), ("delete cluster", "", "'dev down'"), ("get clusters", "", "'dev list'"),
+                                ("export kubeconfig", "", "'dev kubeconfig'"), ("export logs", "", "'support-bundle'"),
+                                ("delete pod cluster", "", "kubectl delete"), ("restart a", "", "'reboot'"), ("status", "", "'health'"),
+                                ("dashboard", "", "'ui'"), ("ls", "", "'volume list'"), ("-v", "", "'version'"), ("--hlep", "", "'help'"),
+                                ("config use-context a", "config", "kubectl config"), ("dev create", "dev", "'up'"), ("dev rm a", "dev", "'down'"),
+                                ("dev load a", "dev", "image load"), ("dev up --name a", "dev up", "CLUSTER as an argument"),
+                                ("logs --node=a", "logs", "NODE as an argument"), ("health --json", "health", "'-o json'")):
+        expect_mistake(words.split(), name, advice)
 
 
 def aliases_name_their_commands(_):
@@ -188,6 +210,7 @@ if __name__ == "__main__":
         if sys.argv[1:2] == ["--write"]:
             sys.exit(write_release(sys.argv[2]))
         sys.exit(steps.run([released_commands_parse_as_before, the_overview_is_one_screen, each_command_has_its_help, each_example_parses,
-                            each_mistake_points_to_the_commands_help, each_failure_goes_to_standard_error, typos_get_suggestions,
+                            each_mistake_points_to_the_commands_help, each_failure_goes_to_standard_error,
+                            a_missing_privilege_is_no_usage_error, typos_get_suggestions, habits_of_other_programs_lead_to_the_command,
                             aliases_name_their_commands, flags_may_stand_anywhere, what_could_apply_twice_is_not_dropped,
                             restore_refuses_the_flags_of_another_mode, each_flag_of_the_table_is_read], directory))

@@ -236,6 +236,38 @@ def validate_reports_all_mistakes(c):
         expect(len(said) == 2 and ("outside the CIDR" in said[1]) != bool(join), said)
 
 
+def mistakes_in(c, *texts):
+    paths = [Path(c.dir, f"mistakes-{i}.yaml") for i in range(len(texts))]
+    for path, text in zip(paths, texts):
+        path.write_text(text)
+    items = json.loads(subprocess.run([KEELSON, "config", "validate", "-o", "json", *paths], stdout=subprocess.PIPE).stdout)["items"]
+    return [[mistake.removeprefix(item["file"]) for mistake in item["mistakes"]] for item in items]
+
+
+def no_mistake_hides_a_wrong_value_beside_it(c):
+    def nest(key, beside):
+        value = "@ @"
+        for part in reversed(key.split(".")):
+            value, beside = {part.removesuffix("[]"): [value] if part.endswith("[]") else value, **beside}, {}
+        return json.dumps(value)
+
+    between_keys = {"api.auth_webhooks.token.kubeconfig"}
+    keys = [item["key"] for item in json.loads(keelson("config", "keys", "-o", "json"))["items"] if item["key"] not in between_keys]
+    alone, together = (mistakes_in(c, *(nest(key, beside) for key in keys)) for beside in ({}, {"zzzz": 1}))
+    hidden = [key for key, a, b in zip(keys, alone, together) if not set(a) <= set(b)]
+    expect(not hidden, hidden)
+    said, = mistakes_in(c, "name: a\nendpoint: a:1\nname: b\nendpoint: b:1\ncluster: {pod_cidr: a, service_cidr: b}\n")
+    expected = ['line 3, column 1: key "name" already set', 'key "endpoint" already set', "'pod_cidr'", "'service_cidr'"]
+    expect(len(said) == len(expected) and all(part in line for part, line in zip(expected, said)), said)
+
+
+def validate_says_what_was_meant(c):
+    cases = {"endpont: a:1": "did you mean 'endpoint'?", "cluster: {podCIDR: a}": "did you mean 'pod_cidr'?", "join: {server: a}": "one of endpoints",
+             "{kind: Cluster, apiVersion: kind.x-k8s.io/v1alpha4}": "docs/start/kind.md"}
+    for expected, said in zip(cases.values(), mistakes_in(c, *cases)):
+        expect(expected in said[0], said)
+
+
 def a_host_refuses_to_install(c):
     config = Path(c.dir, "host.yaml")
     config.write_text("install: {disk: {serial: no-such-disk}}\n")
@@ -271,7 +303,8 @@ if __name__ == "__main__":
                             a_ca_that_leaves_the_image_is_saved, put_checks_first, what_is_no_image_is_refused,
                             a_first_configuration_renews_the_guids, new_saves_what_it_replaces, a_locked_image_is_refused,
                             restore_refuses_a_state_partition_that_was_mounted, validate_explains_an_installer,
-                            validate_reports_all_mistakes, a_host_refuses_to_install, new_sets_up_one_release_key, each_process_has_its_own_hash_key,
+                            validate_reports_all_mistakes, no_mistake_hides_a_wrong_value_beside_it, validate_says_what_was_meant,
+                            a_host_refuses_to_install, new_sets_up_one_release_key, each_process_has_its_own_hash_key,
                             an_appended_section_replaces_the_release_key], world))
     finally:
         shutil.rmtree(world.dir)

@@ -2,9 +2,9 @@
 #include "cmd/cli/args.h"
 
 #include "cmd/cli/names.h"
-#include "cmd/cli/suggestion.h"
 #include "cmd/cli/terminal.h"
 #include "lib/base/str_buffer.h"
+#include "lib/base/suggestion.h"
 #include "lib/codec/time.h"
 
 int args_error(const struct args *a, const char *fmt, ...)
@@ -18,6 +18,12 @@ int args_error(const struct args *a, const char *fmt, ...)
     va_end(ap);
     terminal_line(stderr, "keelson: %s (see keelson help%s%s)", text, a->command ? " " : "",
                   a->command ? a->command->name : "");
+    return 2;
+}
+
+int args_refuse(const char *message)
+{
+    terminal_line(stderr, "keelson: %s", message);
     return 2;
 }
 
@@ -66,6 +72,14 @@ const struct cli_flag *args_flag_with_value(const struct cli_command *c, const c
     return f && f->value && !value ? f : NULL;
 }
 
+/* The argument that other programs take as this flag, as kind does with --name; or empty. */
+static struct str argument_like(const struct cli_command *c, struct str flag)
+{
+    const struct str first = cli_argument_at(c, 0).placeholder;
+    const bool same = flag.n > 2 && str_eq_nocase(str_make(flag.p + 2, flag.n - 2), first);
+    return same || (str_is(flag, "--name") && str_is(first, "CLUSTER")) ? first : STR("");
+}
+
 static int reject_flag(const struct args *a, const char *word)
 {
     const struct str name = str_make(word, strcspn(word, "="));
@@ -73,6 +87,15 @@ static int reject_flag(const struct args *a, const char *word)
     const struct cli_flag *f;
     for (size_t i = 0; (f = cli_flag_at(a->command, i)); i++)
         suggestion_offer(&s, cli_flag_name(f->id), cli_flag_name(f->id));
+    if (a->command->report) {
+        suggestion_offer(&s, "--json", "-o json");
+        suggestion_offer(&s, "--yaml", "-o yaml");
+        suggestion_offer(&s, "--format", "--output");
+    }
+    const struct str argument = argument_like(a->command, name);
+    if (argument.n)
+        return args_error(a, "unknown option '" STR_FMT "'; give " STR_FMT " as an argument",
+                          STR_ARG(name), STR_ARG(argument));
     return args_error(a, "unknown option '" STR_FMT "'%s", STR_ARG(name), suggestion_text(&s));
 }
 

@@ -48,5 +48,8 @@ bool args_copy_words(const struct args *a, size_t max, const char **ret_words);
 bool args_refuse_empty(const struct args *a, const enum flag *ids);
 /* Prints "keelson: MESSAGE (see keelson help COMMAND)" and returns 2. */
 int args_error(const struct args *a, const char *fmt, ...) PRINTF_LIKE(2, 3);
+/* The same without the pointer, where help is of no use: a file or the host is not as it must be.
+ */
+int args_refuse(const char *message);
 
 #endif

@@ -5,6 +5,7 @@
 #include "cmd/cli/backup_file.h"
 #include "cmd/cli/commands.h"
 #include "cmd/cli/session.h"
+#include "lib/base/suggestion.h"
 #include "lib/codec/status_cause.h"
 #include "lib/port/workstation.h"
 
@@ -80,12 +81,26 @@ static int download(struct session *s, struct download *d, const char *from, boo
     return rc;
 }
 
+/* Any word but `list` names a file, also one that was meant as a subcommand. */
+static void note_subcommand(const char *file)
+{
+    static const char *const verbs[] = {"list", "create",  "delete", "get",
+                                        "help", "restore", "show",   "status"};
+    struct suggestion s = {.typed = str_of(file)};
+    for (size_t i = 0; i < sizeof verbs / sizeof verbs[0]; i++)
+        suggestion_offer(&s, verbs[i], verbs[i]);
+    if (s.text[0] && s.distance <= 1 && !strpbrk(file, "./"))
+        terminal_line(stderr, "Note: '%s' is the file to write. The only subcommand is list.",
+                      file);
+}
+
 int backup_main(const struct args *a)
 {
     struct download d = {0};
     struct session s;
     struct err err = {0};
     session_init(&s, a);
+    note_subcommand(a->words[0]);
     int rc = session_open(&s, &err);
     if (rc == 0 && (rc = workstation_output_open(&d.out, a->words[0], &err)) == 0) {
         rc = download(&s, &d, a->flags[FLAG_FROM] ?: "now", a->flags[FLAG_PLAIN], &err);

@@ -35,6 +35,10 @@ static void add_backup(void *table, const struct json *backup)
     if (str_is(json_path_str(backup, "status.phase"), "Failed"))
         terminal_line(stderr, "Warning: the Backup %s has failed: %s", object_name(backup),
                       json_path_cstr(backup, "status.message"));
+    else if (!json_count(json_path(backup, "status.files")) &&
+             json_path_str(backup, "status.nextTime").n)
+        terminal_line(stderr, "Note: the Backup %s has no file yet. It runs next at %s.",
+                      object_name(backup), json_path_cstr(backup, "status.nextTime"));
 }
 
 int backup_list_main(const struct args *a)

@@ -5,7 +5,6 @@
 #include "cmd/cli/help.h"
 #include "cmd/cli/terminal.h"
 #include "lib/base/limits.h"
-#include "lib/base/str_buffer.h"
 
 static bool wants_help(const struct args *a)
 {
@@ -17,15 +16,14 @@ static bool wants_help(const struct args *a)
 
 static int require_command(const struct args *a)
 {
-    char words[256] = "";
-    if (!a->command) {
-        help_print(stderr, NULL);
-        return 2;
-    }
-    for (const struct cli_command *c = cli_next(NULL); c; c = cli_next(c))
-        if (cli_word_below(a->command, c))
-            str_shorten_append(words, sizeof words, " %s", cli_word_below(a->command, c));
-    return args_error(a, "%s requires a subcommand:%s", a->command->name, words);
+    char words[HELP_WORDS_BYTES];
+    if (a->command)
+        return args_error(a, "%s requires a subcommand: %s", a->command->name,
+                          help_subcommands(a->command, words));
+    if (a->argc == 1)
+        return help_reject_command(a, a->argv[0]);
+    help_print(stderr, NULL);
+    return 2;
 }
 
 int cli_main(cli_command_fn *const externals[CLI_EXTERNALS], int argc, char **argv)
@@ -39,6 +37,10 @@ int cli_main(cli_command_fn *const externals[CLI_EXTERNALS], int argc, char **ar
     const struct cli_command *c = a.command;
     if (arena.failed)
         return terminal_exit_status(-E_NOMEM, &(struct err){0});
+    if (c && !c->examples && cstr_eq(next, "help")) { /* as in `keelson volume help list` */
+        help_print(stdout, (a.argc > 1 ? cli_find(c, a.argv[a.argc - 1]) : NULL) ?: c);
+        return terminal_exit_status(0, NULL);
+    }
     if (next && (!c || !c->examples))
         return help_reject_command(&a, next);
     if (wants_help(&a)) {

@@ -38,7 +38,7 @@ static const struct cli_flag run_flags[] = {
 };
 
 const struct cli_command cli_host_commands[] = {
-    {.name = "", .summary = "On this host"},
+    {.name = "", .summary = "On this host", .brief = true},
 
     {.name = "run", .external = CLI_RUN,
      .required = "--data DIR",
@@ -107,7 +107,7 @@ const struct cli_command cli_host_commands[] = {
      .examples = "keelson oci run --bundle ./bundle web",
      .manual = "reference/oci-runtime.md"},
 
-    {.name = "", .summary = "About this program"},
+    {.name = "", .summary = "This program", .brief = true},
 
     {.name = "completion", .main = completion_main,
      .arguments = "SHELL",

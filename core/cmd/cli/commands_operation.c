@@ -171,7 +171,7 @@ const struct cli_command cli_operation_commands[] = {
     {.name = "logs", .main = logs_main, .cluster = true,
      .arguments = "NODE [PROCESS...]",
      .summary = "Print a node's log",
-     .details = "It prints all of it, or that of up to four processes or of kernel.",
+     .details = "It prints all of it, or that of up to four processes or of kernel. For a pod's log, use kubectl logs.",
      .examples = "keelson logs node1 --tail 20\n"
                  "keelson logs node1 control --since 1d --grep 'error'\n"
                  "keelson logs --rescue 192.0.2.10",
@@ -179,7 +179,7 @@ const struct cli_command cli_operation_commands[] = {
      .flags = CLI_FLAGS(
          {FLAG_FOLLOW, NULL, "Keep printing new lines"},
          {FLAG_PREVIOUS, NULL, "The log of the previous boot"},
-         {FLAG_TAIL, "N", "Only the last N lines"},
+         {FLAG_TAIL, "N", "Only the last N lines (default -1: all)"},
          {FLAG_SINCE, "DURATION", "Only lines newer than this"},
          {FLAG_GREP, "PATTERN", "Only lines that match this regular expression"},
          RESCUE_FLAG, PIN_FLAG)},

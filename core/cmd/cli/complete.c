@@ -12,7 +12,7 @@ enum { REQUEST_TIMEOUT_MS = 3000 };
 
 struct completion {
     struct args args;
-    struct str flag;   /* "--name=" if the word begins with that */
+    struct str flag;   /* what the word begins with: "--name=", and a list's earlier values */
     struct str typed;  /* the rest of the word */
     struct str prefix; /* of an object's name */
     const char *ns;
@@ -158,6 +158,11 @@ int complete_run(struct arena *arena, int argc, char **argv)
     args_parse(a);
     const struct cli_flag *f = args_flag_with_value(a->command, before);
     if (f) {
+        const char *comma = strchr(f->value, ',') ? strrchr(x.typed.p, ',') : NULL;
+        if (comma) {
+            x.flag = str_make(last, (size_t)(comma + 1 - last));
+            x.typed = str_of(comma + 1);
+        }
         offer_values(&x, str_of(f->value));
     } else if (last[0] == '-') {
         offer_flags(&x);

@@ -96,6 +96,11 @@ static int refuse_object(const char *name, const struct json *keys, struct err *
 {
     if (!json_get(keys, "apiVersion"))
         return 0;
+    if (str_starts(json_path_str(keys, "apiVersion"), STR("kind.x-k8s.io/")))
+        return err_set(err, E_INVALID,
+                       "%s is a configuration of kind, not a keelson.yaml; docs/start/kind.md has "
+                       "the equivalents of its keys",
+                       name);
     return err_set(err, E_INVALID,
                    "%s is a Kubernetes object or a kubeconfig, not a keelson.yaml; validate an "
                    "object with kubectl apply --dry-run=server",

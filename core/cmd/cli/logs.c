@@ -106,7 +106,7 @@ static int read_log(struct session *s, const struct log_query *q, struct err *er
 
 int logs_main(const struct args *a)
 {
-    struct log_query q = {.tail = a->flags[FLAG_TAIL],
+    struct log_query q = {.tail = cstr_eq(a->flags[FLAG_TAIL], "-1") ? NULL : a->flags[FLAG_TAIL],
                           .pattern = a->flags[FLAG_GREP],
                           .since_ms = args_duration_ms(a, FLAG_SINCE, 0),
                           .previous = a->flags[FLAG_PREVIOUS],
@@ -127,8 +127,10 @@ int logs_main(const struct args *a)
         return args_error(a, "--follow cannot be used with --previous or --rescue");
     if (q.tail && str_to_u64(str_of(q.tail), &lines) < 0)
         return args_error(a, "--tail '%s': expected a number of lines", q.tail);
-    const int rc = open_target(&s, &t, &err);
-    return session_finish(&s, rc < 0 ? rc : read_log(&s, &q, &err), &err);
+    int rc = open_target(&s, &t, &err);
+    if (rc == 0 && (rc = read_log(&s, &q, &err)) < 0 && s.status == 400 && strchr(t.node, '/'))
+        err_wrap(&err, rc, "for a pod's log, use kubectl logs");
+    return session_finish(&s, rc, &err);
 }
 
 /* ---- support bundles ---- */

@@ -3,6 +3,7 @@
 #define CLI_NAMES_H
 
 #include "lib/base/arena.h"
+#include "lib/base/err.h"
 
 struct names_kind {
     const char *placeholder;
@@ -20,5 +21,8 @@ bool names_match(const struct names_kind *k, struct str placeholder);
 bool names_is_kind(const struct names_kind *k, const char *word);
 /* Turns KIND/NAME into what commands expect. Other words stay. */
 const char *names_without_kind(struct arena *a, struct str placeholder, const char *word);
+/* After the API has refused a request for `path`: if the name in it is at fault, `err` also says
+ * where to find the right one. missing: the name of an object that the API lacks, or empty. */
+void names_explain(const char *path, struct str missing, struct err *err);
 
 #endif

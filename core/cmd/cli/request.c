@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "cmd/cli/input.h"
+#include "cmd/cli/names.h"
 #include "cmd/cli/session.h"
 #include "lib/codec/credential_text.h"
 #include "lib/net/revocation_list.h"
@@ -272,7 +273,7 @@ static int code_of(int status)
     return status == 429 || status >= 500 ? E_UNAVAILABLE : E_BAD_REQUEST;
 }
 
-static int explain_status(struct session *s, struct err *err)
+static int explain_status(struct session *s, const char *path, struct err *err)
 {
     struct json *tree = NULL;
     struct str message = str_trim(buf_str(&s->body));
@@ -283,10 +284,13 @@ static int explain_status(struct session *s, struct err *err)
         return err_set(err, E_UNAUTHORIZED,
                        "the server does not accept the kubeconfig's credentials (HTTP 401)%s",
                        str_ends(message, STR(REVOKED_MESSAGE)) ? ": " REVOKED_MESSAGE : "");
-    if (json_path_str(tree, "message").n)
-        return err_set(err, code_of(s->status), STR_FMT, STR_ARG(message));
-    return err_set(err, code_of(s->status), "HTTP %d: " STR_FMT, s->status,
-                   STR_ARG(message.n ? message : str_of(http_status_text(s->status))));
+    if (!json_path_str(tree, "message").n)
+        return err_set(err, code_of(s->status), "HTTP %d: " STR_FMT, s->status,
+                       STR_ARG(message.n ? message : str_of(http_status_text(s->status))));
+    const int rc = err_set(err, code_of(s->status), STR_FMT, STR_ARG(message));
+    if (err && (s->status == 400 || s->status == 404))
+        names_explain(path, s->status == 404 ? json_path_str(tree, "details.name") : STR(""), err);
+    return rc;
 }
 
 static int explain_silence(const struct session *s, int rc, struct err *err)
@@ -324,7 +328,7 @@ int session_request(struct session *s, const struct session_request *r, struct j
         return err_wrap(err, rc,
                         "use --pin with the value on the node's console if it never joined");
     if (rc < 0 || !succeeded(s->status))
-        return rc < 0 ? explain_silence(s, rc, err) : explain_status(s, err);
+        return rc < 0 ? explain_silence(s, rc, err) : explain_status(s, r->path, err);
     rc = ret_json ? json_parse(s->arena, buf_str(&s->body), &json_options_trusted, ret_json, err)
                   : 0;
     return rc < 0 ? err_wrap(err, rc, "the response of %s is not JSON", s->config.server) : 0;

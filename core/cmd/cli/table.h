@@ -37,6 +37,7 @@ struct cli_command {
     uint8_t external; /* enum cli_external, in place of `main` */
     bool cluster;     /* it takes cli_cluster_flags */
     bool report;      /* it takes --output */
+    bool brief;       /* of a heading: the overview only names the commands below it */
 };
 
 #define CLI_FLAGS(...) ((const struct cli_flag[]){__VA_ARGS__, {0}})

@@ -46,27 +46,52 @@ static void add_row(struct listing *l, const struct row *r)
     json_set_i64(l->table.arena, item, "sizeBytes", size_bytes);
 }
 
+struct hosts {
+    struct arena *arena;
+    const char *names; /* with commas; NULL: the affinity does not name each node */
+};
+
+static void add_host(void *ctx, struct str key, struct str value)
+{
+    struct hosts *h = ctx;
+    if (h->names && (str_is(key, STORAGE_HOSTNAME) || str_is(key, STORAGE_NODE_NAME)))
+        h->names = arena_printf(h->arena, "%s%s" STR_FMT, h->names, h->names[0] ? "," : "",
+                                STR_ARG(value));
+    else
+        h->names = NULL;
+}
+
+/* A volume that the built-in provisioner did not make has only its node affinity. */
+static const char *node_of(const struct listing *l, const struct json *volume)
+{
+    struct hosts h = {l->table.arena, ""};
+    if (storage_node_of_volume(volume)[0])
+        return storage_node_of_volume(volume);
+    return storage_places(volume, add_host, &h) && h.names ? h.names : "";
+}
+
 static void add_claim(struct listing *l, const struct json *claim)
 {
     const char *name = json_path_cstr(claim, "spec.volumeName");
     const struct json *volume = map_remove(&l->volumes, str_of(name));
     const struct json *size = json_path(claim, "status.capacity.storage");
-    add_row(l, &(struct row){json_path_cstr(claim, "metadata.namespace"), object_name(claim),
-                             json_path_cstr(claim, "status.phase"),
-                             volume ? storage_node_of_volume(volume)
-                                    : storage_annotation(claim, STORAGE_SELECTED_NODE).p,
-                             size ? json_cstr(size)
-                                  : json_path_cstr(claim, "spec.resources.requests.storage"),
-                             json_path_cstr(claim, "spec.storageClassName"), name});
+    add_row(l,
+            &(struct row){
+                json_path_cstr(claim, "metadata.namespace"), object_name(claim),
+                json_path_cstr(claim, "status.phase"),
+                volume ? node_of(l, volume) : storage_annotation(claim, STORAGE_SELECTED_NODE).p,
+                size ? json_cstr(size) : json_path_cstr(claim, "spec.resources.requests.storage"),
+                json_path_cstr(claim, "spec.storageClassName"), name});
 }
 
 static void add_others(struct listing *l)
 {
     for (const struct json *v = first_of(l, VOLUMES); v; v = v->next)
-        if (storage_node_of_volume(v)[0] && map_get(&l->volumes, str_of(object_name(v))))
+        if (map_get(&l->volumes, str_of(object_name(v))) &&
+            (json_path(v, "spec.local") || node_of(l, v)[0]))
             add_row(l, &(struct row){json_path_cstr(v, "spec.claimRef.namespace"),
                                      json_path_cstr(v, "spec.claimRef.name"),
-                                     json_path_cstr(v, "status.phase"), storage_node_of_volume(v),
+                                     json_path_cstr(v, "status.phase"), node_of(l, v),
                                      json_path_cstr(v, "spec.capacity.storage"),
                                      json_path_cstr(v, "spec.storageClassName"), object_name(v)});
     for (const struct json *node = first_of(l, NODES); node; node = node->next)

@@ -504,8 +504,9 @@ int host_run(const struct args *a, host_kubeconfig_fn *on_kubeconfig, host_chang
     h->start.with_node = h->on & ROLE_ON_NODE;
     h->start.with_control = h->on & ROLE_ON_CONTROL;
     if (h->start.with_node && !h->start.root)
-        return geteuid() ? args_error(a, "running a node requires root; --role control does not")
-                         : args_error(a, "running a node requires root's privileges, but %s; --role control does not", no_users.text);
+        return args_refuse(geteuid() ? "running a node requires root; --role control and keelson dev up do not"
+                                     : arena_printf(a->arena, "running a node requires root's privileges, but %s; --role control does not",
+                                                    no_users.text) ?: no_users.text);
     log_init("keelson", 2, LOG_INFO);
     if (!h->start.root && geteuid() == 0)
         log_info("all processes run as user 0, without capabilities: %s", no_users.text);

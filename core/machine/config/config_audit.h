@@ -4,6 +4,7 @@
 
 #include "machine/config/config_keys.h"
 
+const char *config_check_audit_url(struct config_value *v);
 const char *config_check_audit_webhook(struct config_value *v);
 
 #define AUDIT_ROWS                                                                               \
@@ -20,7 +21,10 @@ const char *config_check_audit_webhook(struct config_value *v);
          KEEP(audit_webhook),                                                                    \
          .secret = ROLE_SOCKET_AUDIT_WEBHOOK,                                                    \
          .check = config_check_audit_webhook},                                                   \
-        {"api.audit_webhook.url", .type = CONFIG_TEXT, .required = true,                         \
+        {"api.audit_webhook.url",                                                                \
+         .type = CONFIG_TEXT,                                                                    \
+         .required = true,                                                                       \
+         .check = config_check_audit_url,                                                        \
          .default_text = "no webhook",                                                           \
          .description = "`https` or `http` URL to which audit events are posted"},               \
         {"api.audit_webhook.ca",                                                                 \

@@ -47,6 +47,7 @@ bool config_wipe_code_ok(struct str text);
 bool config_mount_point_ok(struct str text);
 
 const char *config_take_ca(struct config_value *v);
+const char *config_check_join_key(struct config_value *v); /* join.token or join.ca_hash */
 const char *config_take_join(struct config_value *v);
 const char *config_check_api(struct config_value *v);
 const char *config_check_authentication(struct config_value *v);

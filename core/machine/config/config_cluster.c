@@ -12,6 +12,18 @@ static const char *blame_fault(struct config_value *v, const struct cluster_faul
     return v->scratch.text;
 }
 
+const char *config_check_cluster_key(struct config_value *v)
+{
+    struct json *section = json_new(v->arena, JSON_OBJECT);
+    struct cluster_fault fault;
+    struct cluster_net c;
+    json_set_key(v->arena, section, v->json->key, json_clone(v->arena, v->json));
+    if (cluster_net_read(section, &c, &fault))
+        return NULL;
+    str_shorten(v->scratch.text, sizeof v->scratch.text, str_of(fault.expected));
+    return v->scratch.text;
+}
+
 const char *config_take_cluster(struct config_value *v)
 {
     struct cluster_fault fault;

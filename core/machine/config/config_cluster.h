@@ -4,7 +4,10 @@
 
 #include "machine/config/config_keys.h"
 
-/* All of these are checks (config_keys.h) whose value is the whole configuration. */
+/* The check (config_keys.h) of one key of `cluster:` by itself. */
+const char *config_check_cluster_key(struct config_value *v);
+
+/* The others are checks (config_keys.h) whose value is the whole configuration. */
 
 /* Fills config.cluster. A joining node need not set all keys, so they need not fit together. */
 const char *config_take_cluster(struct config_value *v);

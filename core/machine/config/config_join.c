@@ -74,6 +74,15 @@ bool config_join_set(struct start_join *join, char token[JOIN_TOKEN], enum confi
     return join->role != JOIN_NONE;
 }
 
+const char *config_check_join_key(struct config_value *v)
+{
+    const enum config_join_part part =
+        str_is(v->json->key, "token") ? CONFIG_JOIN_TOKEN : CONFIG_JOIN_CA_HASH;
+    return config_join_set(&v->config->join, v->config->join_token, part, json_str(v->json))
+               ? NULL
+               : config_join_expected(part);
+}
+
 const char *config_take_join(struct config_value *v)
 {
     static const char *const keys[] = {[CONFIG_JOIN_ENDPOINTS] = "endpoints",

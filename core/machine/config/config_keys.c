@@ -13,6 +13,7 @@
 #include "machine/config/config_audit.h"
 #include "machine/config/config_auth_webhooks.h"
 #include "machine/config/config_check.h"
+#include "machine/config/config_cluster.h"
 #include "machine/config/config_disable.h"
 #include "machine/config/config_kernel.h"
 #include "machine/config/config_keys_existing_disks.h"
@@ -68,9 +69,9 @@ const struct config_key config_keys[] = {
      .description = "up to 8 API servers of the cluster to join, tried in order"},
     {"join.endpoints[]", DOMAIN_TEXT, .ok = config_endpoint_ok, .expected = "HOST:PORT"},
     {"join.token", .type = CONFIG_ANY, .all_text = true, KEEP(join_token),
-     .secret = ROLE_SOCKET_TOKEN,
+     .check = config_check_join_key, .secret = ROLE_SOCKET_TOKEN,
      .description = "bootstrap token; needed until the node has joined"},
-    {"join.ca_hash", .type = CONFIG_ANY, .all_text = true,
+    {"join.ca_hash", .type = CONFIG_ANY, .all_text = true, .check = config_check_join_key,
      .default_text = "none: the token's signature authenticates the cluster",
      .description = "hash of the CA's public key, in the format of kubeadm's "
                     "`--discovery-token-ca-cert-hash`"},
@@ -78,9 +79,10 @@ const struct config_key config_keys[] = {
      .default_text = "`worker`", .description = "`worker` or `control-plane`"},
 
     {"cluster", .type = CONFIG_OBJECT, .fixed = true},
-    {"cluster.pod_cidr", .type = CONFIG_TEXT, CLUSTER_DEFAULT("`10.244.0.0/16`"),
-     .description = "IPv4 CIDR of all pods, /8 to /28"},
-    {"cluster.pod_cidr_ipv6", .type = CONFIG_TEXT, CLUSTER_DEFAULT("none"),
+    {"cluster.pod_cidr", .type = CONFIG_TEXT, .check = config_check_cluster_key,
+     CLUSTER_DEFAULT("`10.244.0.0/16`"), .description = "IPv4 CIDR of all pods, /8 to /28"},
+    {"cluster.pod_cidr_ipv6", .type = CONFIG_TEXT, .check = config_check_cluster_key,
+     CLUSTER_DEFAULT("none"),
      .description = "IPv6 CIDR of all pods, /32 to /123; enables dual stack"},
     {"cluster.node_cidr_mask_size", .type = CONFIG_INTEGER, .min = CLUSTER_NODE_BITS_MIN,
      .max = CLUSTER_NODE_BITS_MAX, CLUSTER_DEFAULT("`24`"),
@@ -89,15 +91,17 @@ const struct config_key config_keys[] = {
     {"cluster.node_cidr_mask_size_ipv6", .type = CONFIG_INTEGER, .min = CLUSTER_NODE_BITS6_MIN,
      .max = CLUSTER_NODE_BITS6_MAX, CLUSTER_DEFAULT("`64`"),
      .description = "the same for `pod_cidr_ipv6`: 48 to 124"},
-    {"cluster.service_cidr", .type = CONFIG_TEXT, CLUSTER_DEFAULT("`10.96.0.0/12`"),
+    {"cluster.service_cidr", .type = CONFIG_TEXT, .check = config_check_cluster_key,
+     CLUSTER_DEFAULT("`10.96.0.0/12`"),
      .description = "IPv4 CIDR of cluster IPs, /8 to /28. The API has its first address, and "
                     "cluster DNS its tenth"},
-    {"cluster.service_cidr_ipv6", .type = CONFIG_TEXT, CLUSTER_DEFAULT("`fd00:10:96::/108`"),
+    {"cluster.service_cidr_ipv6", .type = CONFIG_TEXT, .check = config_check_cluster_key,
+     CLUSTER_DEFAULT("`fd00:10:96::/108`"),
      .description = "IPv6 CIDR of cluster IPs with dual stack, /32 to /124"},
-    {"cluster.domain", DOMAIN_TEXT, CLUSTER_DEFAULT("`cluster.local`"),
-     .description = "DNS domain of Services and pods"},
-    {"cluster.node_port_range", .type = CONFIG_TEXT, CLUSTER_DEFAULT("`30000-32767`"),
-     .expected = "FIRST-LAST, like 30000-32767",
+    {"cluster.domain", DOMAIN_TEXT, .check = config_check_cluster_key,
+     CLUSTER_DEFAULT("`cluster.local`"), .description = "DNS domain of Services and pods"},
+    {"cluster.node_port_range", .type = CONFIG_TEXT, .check = config_check_cluster_key,
+     CLUSTER_DEFAULT("`30000-32767`"), .expected = "FIRST-LAST, like 30000-32767",
      .description = "ports of NodePort Services, as `FIRST-LAST`"},
 
     {DISABLE_KEY, .type = CONFIG_LIST, .restarts = RESTART(CONTROL) | RESTART(NODE) | RESTART(DNS),

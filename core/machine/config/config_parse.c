@@ -3,6 +3,7 @@
 
 #include "lib/base/assert.h"
 #include "lib/base/str_buffer.h"
+#include "lib/base/suggestion.h"
 #include "lib/codec/quantity.h"
 #include "lib/codec/yaml/yaml.h"
 #include "machine/config/config_check.h"
@@ -25,6 +26,8 @@ struct collection {
     const char *file;
     struct yaml_marks marks;
     struct json *root;
+    const char *first_duplicate;      /* a repeated key */
+    struct err strict;                /* the message about it */
     struct json *mistakes, *sections; /* as keys: the messages, and the sections that they are in */
 };
 
@@ -99,16 +102,22 @@ static void restore_spelling(const struct config_key *k, struct json *v, const s
     }
 }
 
-int config_parse_yaml(struct arena *a, struct str text, struct json **ret_root,
-                      struct yaml_marks *marks, struct err *err)
+static int parse_yaml(struct arena *a, struct str text, const struct json_options *options,
+                      struct json **ret_root, struct yaml_marks *marks, struct err *err)
 {
     struct json *root, *untyped;
-    int rc = yaml_parse(a, text, NULL, &root, marks, err);
-    if (rc < 0 || (rc = yaml_parse_untyped(a, text, &untyped, err)) < 0)
+    int rc = yaml_parse(a, text, options, &root, marks, err);
+    if (rc < 0 || (rc = yaml_parse_untyped(a, text, options, &untyped, err)) < 0)
         return rc;
     restore_spelling(config_keys, root, untyped);
     *ret_root = root;
     return 0;
+}
+
+int config_parse_yaml(struct arena *a, struct str text, struct json **ret_root,
+                      struct yaml_marks *marks, struct err *err)
+{
+    return parse_yaml(a, text, NULL, ret_root, marks, err);
 }
 
 /* ---- validation ---- */
@@ -147,12 +156,21 @@ static const char *expectation(const struct config_key *k, char words[WORDS_BYTE
     return words;
 }
 
-/* Lists the object's keys, or refers to the reference if they do not fit into a message. */
+/* Suggests a key, or lists the object's keys, or refers to the reference if they do not fit into a
+ * message. */
 static int unknown(struct reading *r, const struct config_key *object, const struct json *member)
 {
     char words[KEY_LIST_BYTES] = "";
     if (str_find_byte(member->key, '.') >= 0)
         return wrong(r, member, "a key without dots: nest it, as in `a: {b: VALUE}` for a.b");
+    struct suggestion s = {.typed = member->key};
+    for (const struct config_key *row = config_keys; row->path; row++)
+        if (member_name(object, row))
+            suggestion_offer(&s, member_name(object, row), member_name(object, row));
+    if (s.text[0]) {
+        str_shorten_format(words, sizeof words, "a known key%s", suggestion_text(&s));
+        return wrong(r, member, words);
+    }
     for (const struct config_key *row = config_keys; row->path; row++) {
         const char *name = member_name(object, row);
         if (name && !str_append(words, sizeof words, "%s %s", words[0] ? "," : "one of", name))
@@ -456,12 +474,38 @@ static void collect(struct reading *r)
     r->culprit = NULL;
 }
 
+/* The parser tells the line only of the first, when it fails there. */
+static void collect_duplicate(void *ctx, const char *key)
+{
+    struct reading *r = ctx;
+    struct err message = {0};
+    if (!r->all->first_duplicate) {
+        r->all->first_duplicate = key;
+        json_set_bool(r->arena, r->all->mistakes, r->all->strict.text, true);
+    } else if (!cstr_eq(key, r->all->first_duplicate)) {
+        err_set(&message, E_INVALID, "%s: key \"%.100s\" already set in map", r->all->file, key);
+        json_set_bool(r->arena, r->all->mistakes, message.text, true);
+    }
+}
+
+/* Of a repeated key, the last value is checked. */
+static int parse_with_duplicates(struct reading *r, struct str text, struct err *err)
+{
+    struct collection *all = r->all;
+    const struct json_options options = {.duplicate = collect_duplicate, .ctx = r};
+    const int rc = config_parse_yaml(r->arena, text, &all->root, &all->marks, &all->strict);
+    if (rc == 0)
+        return 0;
+    err_wrap(&all->strict, rc, "%s", all->file);
+    return parse_yaml(r->arena, text, &options, &all->root, &all->marks, err);
+}
+
 int config_read_mistakes(struct arena *a, const char *file, struct str text, struct config *c,
                          struct json *mistakes, struct json **ret_root, struct err *err)
 {
     struct collection all = {.file = file, .mistakes = mistakes};
     struct reading r = {.arena = a, .config = c, .expected = &(struct err){0}, .all = &all};
-    const int rc = config_parse_yaml(a, text, &all.root, &all.marks, err);
+    const int rc = parse_with_duplicates(&r, text, err);
     if (rc < 0)
         return err_wrap(err, rc, "%s", file);
     *ret_root = all.root;

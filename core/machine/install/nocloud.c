@@ -103,7 +103,7 @@ static int parse(struct conversion *c, enum nocloud_file file, struct json **ret
     else if (text.n && file == NOCLOUD_NETWORK_CONFIG)
         rc = yaml_parse(&c->arena, text, &options, &root, NULL, err);
     else if (text.n)
-        rc = yaml_parse_untyped(&c->arena, text, &root, err);
+        rc = yaml_parse_untyped(&c->arena, text, NULL, &root, err);
     if (rc == 0 && json_absent(root) && !(root = json_new(&c->arena, JSON_OBJECT)))
         rc = err_set(err, E_NOMEM, "out of memory");
     if (rc == 0 && !json_is(root, JSON_OBJECT))
@@ -127,8 +127,9 @@ static struct json *parse_lines(struct conversion *c, struct str text)
             continue;
         if (++count > LINES_MAX)
             return NULL;
-        if ((yaml_parse_untyped(&c->arena, line, &one, NULL) == 0 ||
-             yaml_parse_untyped(&c->arena, str_make(line.p, (size_t)colon + 1), &one, NULL) == 0) &&
+        if ((yaml_parse_untyped(&c->arena, line, NULL, &one, NULL) == 0 ||
+             yaml_parse_untyped(&c->arena, str_make(line.p, (size_t)colon + 1), NULL, &one, NULL) ==
+                 0) &&
             json_is(one, JSON_OBJECT) && (one = json_first(one)))
             json_set_key(&c->arena, root, one->key, json_clone(&c->arena, one));
     }
@@ -181,7 +182,7 @@ static struct json *parse_cloud_config(struct conversion *c, struct str text)
     struct json *root;
     if (!str_starts(str_trim(text), STR("#cloud-config")))
         return NULL;
-    if (yaml_parse_untyped(&c->arena, text, &root, NULL) < 0 &&
+    if (yaml_parse_untyped(&c->arena, text, NULL, &root, NULL) < 0 &&
         !json_get(root = parse_lines(c, text), "hostname"))
         return NULL;
     return json_is(root, JSON_OBJECT) && !has_own_key(root) ? root : NULL;

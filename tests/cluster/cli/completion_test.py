@@ -28,6 +28,8 @@ CASES = {
     "keelson logs --fol": "keelson logs --follow",
     "keelson reboot al": "keelson reboot alpha",
     "keelson reboot node/al": "keelson reboot node/alpha",
+    "keelson image load a --node alpha,b": "keelson image load a --node alpha,beta",
+    "keelson image load a --node=alpha,b": "keelson image load a --node=alpha,beta",
     "keelson logs alpha kern": "keelson logs alpha kernel",
     "keelson volume export d": "keelson volume export data",
     "keelson -n shop volume export o": "keelson -n shop volume export orders",

@@ -123,6 +123,47 @@ def lists_are_tables(api: MockAPI) -> None:
     assert "forbidden" in api.run("volume", "list", "-A", status=1)
 
 
+def a_static_volume_has_the_nodes_of_its_affinity(api: MockAPI) -> None:
+    def static(name: str, source: str, key: str, *values: str) -> Any:
+        term = {"matchFields" if key == "metadata.name" else "matchExpressions": [{"key": key, "operator": "In", "values": values}]}
+        return {"metadata": {"name": name}, "spec": {source: {}, "nodeAffinity": {"required": {"nodeSelectorTerms": [term]}}}}
+
+    host = "kubernetes.io/hostname"
+    api.script({**routes(), "GET /api/v1/persistentvolumes*": items(
+        static("pvc-1", "local", host, "c"), static("two", "local", host, "a", "b"), static("named", "hostPath", "metadata.name", "a"),
+        static("rack", "local", "rack", "r1"), static("zonal", "csi", "zone", "z1"))})
+    found = {item["volume"]: item["node"] for item in json.loads(output(api, "volume list -o json"))["items"]}
+    assert found == {"pvc-1": "c", "two": "a,b", "named": "a", "rack": "", "pvc-3": "a"}, found
+
+
+def a_backup_without_a_file_says_when_it_runs(api: MockAPI) -> None:
+    api.script(cluster(backups=items(BACKUP, {"metadata": {"name": "new"}, "status": {"phase": "Waiting", "nextTime": "2031-01-01T00:00:00Z"}})))
+    assert [line for line in api.run("backup", "list").splitlines() if "Note" in line] == [
+        "Note: the Backup new has no file yet. It runs next at 2031-01-01T00:00:00Z."]
+
+
+def a_file_that_is_named_like_a_subcommand_gets_a_note(api: MockAPI) -> None:
+    for word, noted in ("lst", True), ("lsit", True), ("create", True), ("./lst", False), ("daily", False), ("list.backup", False):
+        api.script({})
+        assert ("is the file to write" in api.run("backup", word, status=1)) == noted, word
+        assert api.requests[-1].target == f"{MACHINE}/backups/now/content", word
+
+
+def a_wrong_name_leads_to_the_right_ones(api: MockAPI) -> None:
+    def refuse(request: Any) -> Reply:
+        return failure(400, "bad path") if "%2F" in request.target else Reply({"message": "not found", "details": {"name": "x"}}, 404)
+
+    api.script({"GET *": refuse, "POST *": refuse})
+    for words, ending in (("logs x", "not found; see: kubectl get nodes"), ("image ls x", "not found; see: kubectl get nodes"),
+                          ("volume export x f", "not found in the namespace default; see: keelson volume list"),
+                          ("files ls pvc/x -n nodes", "not found in the namespace nodes; see: keelson volume list"),
+                          ("backup f --from x", "not found; see: keelson backup list"), ("image ls other", "not found"),
+                          ("logs pod/web", "use kubectl logs: 'pod/web' is not the name of a node; see: kubectl get nodes"),
+                          ("volume export shop/x f", "'shop/x' is not the name of a claim (give the namespace with -n); see: keelson volume list")):
+        said = api.run(*words.split(), status=1)
+        assert said.endswith(ending + "\n"), f"{words}: {said}"
+
+
 def sizes_have_the_fitting_unit(api: MockAPI) -> None:
     sizes = {(1 << 63) - 1: "8.0 EiB", 3 << 40: "3.0 TiB", GIB - 1: "1.0 GiB", 1536 << 10: "1.5 MiB", 1024: "1.0 KiB", 1023: "1023 B", 0: "0 B"}
     api.script({f"POST {MACHINE}/nodemachines/a/listimages": lines(*({"id": "a:b", "usedBytes": size} for size in sizes))})
@@ -136,7 +177,9 @@ def habits_make_the_same_requests(api: MockAPI) -> None:
                   ["volume points data --from daily", "volume points pvc/data --from backup.machine.keelson.dev/daily"],
                   ["upgrade status u", "upgrade status upgrade/u"], ["logs a --tail 5 -p", "logs node/a --tail 9 --tail=5 -pp"],
                   ["logs a --since 168h", "logs a --since 7d", "logs a --since 1w", "logs a --since 6d24h", "logs a --since 6.5d720m"],
-                  ["logs a --since 8760h", "logs a --since 1y"], ["image load /dev/null --node a,b", "image load /dev/null --node a --node node/b"]):
+                  ["logs a --since 8760h", "logs a --since 1y"], ["image load /dev/null --node a,b", "image load /dev/null --node a --node node/b",
+                                                                  "image load /dev/null --node node/a,node/b"],
+                  ["logs a", "logs a --tail -1", "logs a --tail=5 --tail=-1"]):
         seen = []
         for words in group:
             api.script({**routes(), "GET /version": Reply(headers={"Date": "Tue, 01 Jan 2030 00:00:00 GMT"})})
@@ -190,6 +233,8 @@ def a_late_response_is_announced(api: MockAPI) -> None:
 
 if __name__ == "__main__":
     with tempfile.TemporaryDirectory(prefix="keelson-reports-") as scratch:
-        sys.exit(steps.run([each_report_prints_json_and_yaml, a_failed_report_keeps_its_exit_status, lists_are_tables, sizes_have_the_fitting_unit,
+        sys.exit(steps.run([each_report_prints_json_and_yaml, a_failed_report_keeps_its_exit_status, lists_are_tables,
+                            a_static_volume_has_the_nodes_of_its_affinity, a_backup_without_a_file_says_when_it_runs,
+                            a_file_that_is_named_like_a_subcommand_gets_a_note, a_wrong_name_leads_to_the_right_ones, sizes_have_the_fitting_unit,
                             habits_make_the_same_requests, health_says_a_note_once, health_names_each_problems_object,
                             a_server_that_has_gone_is_named, a_late_response_is_announced], MockAPI(Path(scratch))))

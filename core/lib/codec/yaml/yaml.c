@@ -465,10 +465,11 @@ int yaml_parse_first(struct arena *a, struct str text, const struct json_options
     return parse(&r, options, ret_root);
 }
 
-int yaml_parse_untyped(struct arena *a, struct str text, struct json **ret_root, struct err *err)
+int yaml_parse_untyped(struct arena *a, struct str text, const struct json_options *options,
+                       struct json **ret_root, struct err *err)
 {
     struct reader r = {.arena = a, .text = text, .untyped = true, .err = err};
-    return parse(&r, NULL, ret_root);
+    return parse(&r, options, ret_root);
 }
 
 void yaml_make_whole_numbers_integers(struct json *j)

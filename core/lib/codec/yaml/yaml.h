@@ -34,8 +34,8 @@ int yaml_parse(struct arena *a, struct str text, const struct json_options *opti
 int yaml_parse_first(struct arena *a, struct str text, const struct json_options *options,
                      struct json **ret_root, struct yaml_marks *marks, struct err *err) MUST_CHECK;
 /* The tree of yaml_parse, but numbers and booleans without a tag are the strings that spell them. */
-int yaml_parse_untyped(struct arena *a, struct str text, struct json **ret_root,
-                       struct err *err) MUST_CHECK;
+int yaml_parse_untyped(struct arena *a, struct str text, const struct json_options *options,
+                       struct json **ret_root, struct err *err) MUST_CHECK;
 
 /* As yaml_parse, for an API object, which upstream converts to JSON text first: `<<` also replaces
  * the keys before it, 1.0 is an integer, and the bound on values is that of JSON. */

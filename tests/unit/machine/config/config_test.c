@@ -204,7 +204,7 @@ static void what_is_wrong_is_named_with_its_place(void **state)
     static const struct {
         const char *text, *place, *expected;
     } cases[] = {
-        {"name: node1\nnmae: x\n", "line 2, column 1", "'nmae': expected one of name, endpoint"},
+        {"name: node1\nnmae: x\n", "line 2, column 1", "'nmae': expected a known key; did you mean 'name'?"},
         {POD_SECURITY "default: {}", "line 5, column 3", "one of apiVersion, kind, defaults"},
         {POD_SECURITY "defaults: {enforced: baseline}", "line 5, column 14", "'enforced': expected one of enforce,"},
         {POD_SECURITY "defaults: {warn: basline}", "line 5, column 14", "privileged, baseline or restricted"},

@@ -1,6 +1,6 @@
 /* Finds what a mistyped word may have meant. */
-#ifndef CLI_SUGGESTION_H
-#define CLI_SUGGESTION_H
+#ifndef BASE_SUGGESTION_H
+#define BASE_SUGGESTION_H
 
 #include "lib/base/str.h"
 

@@ -1,5 +1,5 @@
 /* See suggestion.h. */
-#include "cmd/cli/suggestion.h"
+#include "lib/base/suggestion.h"
 
 #include "lib/base/str_buffer.h"
 
