@@ -134,6 +134,14 @@ def each_failure_goes_to_standard_error(_):
             expect("keelson help" not in p.stderr, f"help is of no use here: {p.stderr}")
 
 
+def a_wrong_file_is_no_usage_error(_):
+    Path("wrong.yaml").write_text("nmae: a\n")
+    for words in "dev up --config wrong.yaml", "dev up --config missing", "dev up --mount missing":
+        p = keelson(*words.split())
+        expect(p.returncode == 2 and words.split()[-1] in p.stderr and "keelson help" not in p.stderr, p)
+    expect_mistake(["dev", "up", "--publish", "http"], "dev up", "--publish")
+
+
 def a_missing_privilege_is_no_usage_error(directory):
     os.chmod(directory, 0o755)
     with open(KEELSON, "rb") as program:  # Its directory may be closed to that user.
@@ -210,7 +218,7 @@ if __name__ == "__main__":
         if sys.argv[1:2] == ["--write"]:
             sys.exit(write_release(sys.argv[2]))
         sys.exit(steps.run([released_commands_parse_as_before, the_overview_is_one_screen, each_command_has_its_help, each_example_parses,
-                            each_mistake_points_to_the_commands_help, each_failure_goes_to_standard_error,
+                            each_mistake_points_to_the_commands_help, each_failure_goes_to_standard_error, a_wrong_file_is_no_usage_error,
                             a_missing_privilege_is_no_usage_error, typos_get_suggestions, habits_of_other_programs_lead_to_the_command,
                             aliases_name_their_commands, flags_may_stand_anywhere, what_could_apply_twice_is_not_dropped,
                             restore_refuses_the_flags_of_another_mode, each_flag_of_the_table_is_read], directory))

@@ -140,8 +140,8 @@ const struct cli_command cli_setup_commands[] = {
      .flags = CLI_FLAGS(
          {FLAG_NODES, "N", "A control plane node and N-1 workers (default 1; at most 16)"},
          {FLAG_PUBLISH, "PORT,...", "Forward these ports of the host's 127.0.0.1 to node1"},
-         {FLAG_HOST_PORT, "PORT,...", "Offer these ports of the host's 127.0.0.1 at 10.243.0.1, "
-                                      "and at each node's 127.0.0.1"},
+         {FLAG_HOST_PORT, "PORT,...", "Offer these ports of the host's 127.0.0.1 at "
+                                      "host.keelson.internal, and at each node's 127.0.0.1"},
          {FLAG_MOUNT, "DIR[:PATH]", "Show this directory on each node, for hostPath volumes; may be repeated"},
          {FLAG_KEEP_ID, NULL, "For a new cluster: pods that run with your user ID own your files, "
                               "instead of root"},
@@ -153,7 +153,7 @@ const struct cli_command cli_setup_commands[] = {
      .summary = "Stop a development cluster or a node, and keep its data",
      .examples = "keelson dev stop shop\n"
                  "keelson dev stop shop --node node2",
-     .flags = CLI_FLAGS({FLAG_NODE, "NODE,...", "Only these nodes, as by a power cut"})},
+     .flags = CLI_FLAGS({FLAG_NODE, "NODE,...", "Only these nodes, without a drain, as in a failure"})},
     {.name = "dev start", .main = dev_start_main,
      .arguments = "[CLUSTER]",
      .summary = "Start the stopped nodes of a running development cluster",

@@ -421,13 +421,13 @@ int dev_up_main(const struct args *a)
     u.given = json_new(u.session.arena, JSON_OBJECT);
     if (a->flags[FLAG_KEEP_ID])
         json_set_i64(u.session.arena, u.given, "keepId", 1);
-    if ((nodes && take_nodes(&u, nodes, &err) < 0) ||
-        (publish && take_ports(&u, "publish", publish, &err) < 0) ||
-        (host_ports && take_ports(&u, "hostPorts", host_ports, &err) < 0) ||
-        (config && take_config(&u, config, &err) < 0) || take_mounts(&u, a->uses, &err) < 0 ||
-        choose_kubeconfig(&u, kubeconfig, &err) < 0) {
+    const bool misused = (nodes && take_nodes(&u, nodes, &err) < 0) ||
+                         (publish && take_ports(&u, "publish", publish, &err) < 0) ||
+                         (host_ports && take_ports(&u, "hostPorts", host_ports, &err) < 0);
+    if (misused || (config && take_config(&u, config, &err) < 0) ||
+        take_mounts(&u, a->uses, &err) < 0 || choose_kubeconfig(&u, kubeconfig, &err) < 0) {
         session_finish(&u.session, 0, &err);
-        return args_error(a, "%s", err.text);
+        return misused ? args_error(a, "%s", err.text) : args_refuse(err.text);
     }
     const int rc = up(&u, name, &err);
     dev_cluster_close(&u.cluster);

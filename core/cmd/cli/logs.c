@@ -29,7 +29,7 @@ static const char *path_on(struct session *s, const char *node, const char *path
 static int fetch(struct session *s, const struct session_request *r, struct err *err)
 {
     const int rc = session_request(s, r, NULL, err);
-    if (session_is_transient(rc) && !s->rescue)
+    if (session_is_transient(rc) && !s->rescue && !session_dev_cluster(s))
         return err_wrap(err, rc,
                         "the API does not deliver it (try --rescue with the node's address, or on "
                         "a Linux host journalctl -u keelson)");

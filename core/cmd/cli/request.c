@@ -293,16 +293,24 @@ static int explain_status(struct session *s, const char *path, struct err *err)
     return rc;
 }
 
-static int explain_silence(const struct session *s, int rc, struct err *err)
+const char *session_dev_cluster(const struct session *s)
 {
     const char *name = s->config.cluster.name;
     /* An entry with a dot was renamed, because it is another cluster's. */
-    if (!session_is_transient(rc) || s->status || s->flags.server || !err ||
-        !str_starts(str_of(name), STR(DEV_CONTEXT_PREFIX)) || strchr(name, '.'))
+    if (s->flags.server || !str_starts(str_of(name), STR(DEV_CONTEXT_PREFIX)) || strchr(name, '.'))
+        return NULL;
+    return name + strlen(DEV_CONTEXT_PREFIX);
+}
+
+static int explain_silence(const struct session *s, const char *path, int rc, struct err *err)
+{
+    const char *name = session_dev_cluster(s);
+    const bool of_node = strstr(path, "/nodes/") || strstr(path, "/nodemachines/");
+    if (!session_is_transient(rc) || !name || !err || (s->status && !(s->status >= 500 && of_node)))
         return rc;
     const struct err before = *err;
-    return err_set(err, -rc, "%s; if the cluster is stopped, run: keelson dev up %s", before.text,
-                   name + strlen(DEV_CONTEXT_PREFIX));
+    return err_set(err, -rc, "%s; if the %s is stopped, run: keelson dev %s %s", before.text,
+                   s->status ? "node" : "cluster", s->status ? "start" : "up", name);
 }
 
 int session_request(struct session *s, const struct session_request *r, struct json **ret_json,
@@ -328,7 +336,7 @@ int session_request(struct session *s, const struct session_request *r, struct j
         return err_wrap(err, rc,
                         "use --pin with the value on the node's console if it never joined");
     if (rc < 0 || !succeeded(s->status))
-        return rc < 0 ? explain_silence(s, rc, err) : explain_status(s, r->path, err);
+        return explain_silence(s, r->path, rc < 0 ? rc : explain_status(s, r->path, err), err);
     rc = ret_json ? json_parse(s->arena, buf_str(&s->body), &json_options_trusted, ret_json, err)
                   : 0;
     return rc < 0 ? err_wrap(err, rc, "the response of %s is not JSON", s->config.server) : 0;

@@ -101,6 +101,8 @@ const char *session_path(struct session *s, const char *prefix, const char *name
                          const char *suffix);
 /* Whether the failure may pass by itself, as while a node reboots. */
 bool session_is_transient(int rc);
+/* The name of the development cluster that the context selects, or NULL. */
+const char *session_dev_cluster(const struct session *s);
 
 int session_pause(struct session *s, int64_t delay_ms, struct err *err) MUST_CHECK;
 /* Calls check until it returns 1, with an arena that is cleared after each call. It returns 0 to be

@@ -216,6 +216,18 @@ def a_server_that_has_gone_is_named(api: MockAPI) -> None:
     assert "is healthy" in api.run("health", "--wait", "--timeout=0", "--request-timeout=500ms")
 
 
+def a_silent_node_of_a_development_cluster_may_be_stopped(api: MockAPI) -> None:
+    config = json.loads(api.kubeconfig.read_text())
+    config["clusters"][0]["name"] = config["contexts"][0]["context"]["cluster"] = "keelson-dev-shop"
+    (api.dir / "dev").write_text(json.dumps(config))
+    api.script({"GET *": failure(503, "unreachable"), "POST *": failure(503, "unreachable")})
+    for words in "logs a", "disk usage a", "image load /dev/null --node a":
+        said = api.run(*words.split(), "--kubeconfig=dev", status=1)
+        assert "run: keelson dev start shop" in said and "--rescue" not in said, said
+        assert "keelson dev" not in api.run(*words.split(), status=1)
+    assert "keelson dev" not in api.run("token", "list", "--kubeconfig=dev", status=1)
+
+
 def a_late_response_is_announced(api: MockAPI) -> None:
     announced = threading.Event()
 
@@ -237,4 +249,5 @@ if __name__ == "__main__":
                             a_static_volume_has_the_nodes_of_its_affinity, a_backup_without_a_file_says_when_it_runs,
                             a_file_that_is_named_like_a_subcommand_gets_a_note, a_wrong_name_leads_to_the_right_ones, sizes_have_the_fitting_unit,
                             habits_make_the_same_requests, health_says_a_note_once, health_names_each_problems_object,
-                            a_server_that_has_gone_is_named, a_late_response_is_announced], MockAPI(Path(scratch))))
+                            a_server_that_has_gone_is_named, a_silent_node_of_a_development_cluster_may_be_stopped,
+                            a_late_response_is_announced], MockAPI(Path(scratch))))
