@@ -7,6 +7,7 @@
 #include "controlplane/api/usage/record.h"
 #include "kube/volume/storage.h"
 #include "lib/codec/condition.h"
+#include "lib/codec/time.h"
 
 _Static_assert((int)COST_PARTS == (int)USAGE_COST_PARTS, "the parts are in the stored format");
 
@@ -170,8 +171,10 @@ static void add_recent(struct sampling *s, const struct cost_node *n, const stru
     use.key = usage_recent_key(a, namespace_uid,
                                arena_join(a, (struct str[]){ns, STR(":Pod:"), name}, 3));
     use.uid = json_path_str(pod, "metadata.uid");
+    use.created_s = time_text_ms(json_path_str(pod, "metadata.creationTimestamp"), 0) / 1000;
     use.measured = n->measured;
     if (traffic && !json_path_bool(pod, "spec.hostNetwork", false)) {
+        use.has_traffic = true;
         use.received_bytes = traffic->received_bytes;
         use.sent_bytes = traffic->sent_bytes;
     }

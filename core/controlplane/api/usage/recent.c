@@ -5,6 +5,7 @@
 #include "controlplane/api/usage/window.h"
 #include "lib/base/mem.h"
 #include "lib/codec/time.h"
+#include "lib/port/crypto.h"
 
 enum value { CPU, MEMORY, RECEIVED, SENT, RESTARTS, VALUES };
 enum { MINUTES = 60, QUARTERS = 96, QUARTER_S = 15 * 60 };
@@ -26,7 +27,8 @@ struct point {
 
 struct counters {
     uint64_t uid_hash;
-    int64_t time_s, received_bytes, sent_bytes, restarts;
+    int64_t restarts;
+    int64_t traffic_s, received_bytes, sent_bytes; /* traffic_s is 0 until they are known */
 };
 
 struct series {
@@ -42,7 +44,7 @@ struct series {
     size_t members; /* of a namespace: its other series */
 };
 
-/* 100 pods have at most 300 series. 256 bytes cover a key and its entry in the map. */
+/* 100 pods have at most 300 series. 256 bytes cover a digest and its entry in the map. */
 _Static_assert((300 + RECENT_IDLE_SERIES_MAX) * (sizeof(struct series) + 256) <= 2 << 20,
                "the manual promises at most 2 MiB for 100 pods");
 
@@ -58,14 +60,23 @@ void usage_recent_begin(struct usage_recent *h, int64_t time_s)
     h->limited = false;
 }
 
+/* The map has only this, because a tenant can make a key as long as an object. */
+static struct str digest_of(struct str key, uint8_t digest[SHA256_BYTES])
+{
+    sha256_of(key, digest);
+    return str_make(digest, SHA256_BYTES);
+}
+
 /* Takes a series into this round. Returns NULL in ret_series if there is no room. */
-static int take(struct usage_recent *h, struct str key, struct series *namespace,
+static int take(struct usage_recent *h, struct str key, struct series *parent,
                 struct series **ret_series)
 {
+    uint8_t digest[SHA256_BYTES];
+    key = digest_of(key, digest);
     struct series *s = map_get(&h->series, key);
     const bool taken = s && s->round == h->round;
     if ((!s && h->series.count >= RECENT_SERIES_MAX) ||
-        (!taken && namespace && namespace->members >= RECENT_SERIES_PER_NAMESPACE)) {
+        (!taken && parent && parent->members >= RECENT_SERIES_PER_NAMESPACE)) {
         h->limited = true;
         *ret_series = NULL;
         return 0;
@@ -79,8 +90,8 @@ static int take(struct usage_recent *h, struct str key, struct series *namespace
         s->measured = false;
         s->members = 0;
         memset(s->sums, 0, sizeof s->sums);
-        if (namespace)
-        namespace->members++;
+        if (parent)
+            parent->members++;
     }
     *ret_series = s;
     return 0;
@@ -92,21 +103,30 @@ static double growth(int64_t before, int64_t now)
     return (double)(now >= before ? now - before : now);
 }
 
-/* The first round that sees a pod only notes its counters. */
-static void count(struct series *s, const struct recent_pod *pod, int64_t time_s,
+/* The first round that sees a pod only notes its counters, unless the pod is newer than the round
+ * before. A pod that crashes has its most restarts then. */
+static void count(const struct usage_recent *h, struct series *s, const struct recent_pod *pod,
                   double values[VALUES])
 {
-    const struct counters *before = &s->counters;
-    s->next_counters = (struct counters){str_hash_stable(pod->uid), time_s, pod->received_bytes,
-                                         pod->sent_bytes, pod->restarts};
-    if (before->uid_hash != s->next_counters.uid_hash)
+    const int64_t time_s = h->time_s;
+    const bool is_new = h->last_s && pod->created_s >= h->last_s;
+    const uint64_t uid_hash = str_hash_stable(pod->uid);
+    struct counters before = s->counters;
+    if (before.uid_hash != uid_hash)
+        before = (struct counters){.uid_hash = uid_hash, .restarts = is_new ? 0 : pod->restarts};
+    values[RESTARTS] = growth(before.restarts, pod->restarts);
+    s->next_counters = before;
+    s->next_counters.restarts = pod->restarts;
+    if (!pod->has_traffic)
         return;
-    values[RESTARTS] = growth(before->restarts, pod->restarts);
-    if (time_s <= before->time_s)
+    s->next_counters.traffic_s = time_s;
+    s->next_counters.received_bytes = pod->received_bytes;
+    s->next_counters.sent_bytes = pod->sent_bytes;
+    if (!before.traffic_s || time_s <= before.traffic_s)
         return;
-    const double seconds = (double)(time_s - before->time_s);
-    values[RECEIVED] = growth(before->received_bytes, pod->received_bytes) / seconds;
-    values[SENT] = growth(before->sent_bytes, pod->sent_bytes) / seconds;
+    const double seconds = (double)(time_s - before.traffic_s);
+    values[RECEIVED] = growth(before.received_bytes, pod->received_bytes) / seconds;
+    values[SENT] = growth(before.sent_bytes, pod->sent_bytes) / seconds;
 }
 
 static void add_values(struct series *s, const double values[VALUES])
@@ -132,7 +152,7 @@ int usage_recent_add(struct usage_recent *h, const struct recent_pod *pod)
     if (rc < 0 || !pod->measured)
         return rc;
     if (own)
-        count(own, pod, h->time_s, values);
+        count(h, own, pod, values);
     add_values(namespace, values);
     add_values(workload, values);
     add_values(own, values);
@@ -168,6 +188,7 @@ void usage_recent_end(struct usage_recent *h)
     struct str key;
     void *value;
     size_t idle = 0;
+    h->last_s = h->time_s;
     for (map_iter_init(&h->series, &it); map_iter_next(&h->series, &it, &key, &value);) {
         struct series *s = value;
         if (s->round == h->round) {
@@ -183,7 +204,8 @@ void usage_recent_end(struct usage_recent *h)
 struct json *usage_recent_history(const struct usage_recent *h, struct arena *a, struct str key,
                                   bool whole_day, int64_t now_s)
 {
-    const struct series *s = map_get(&h->series, key);
+    uint8_t digest[SHA256_BYTES];
+    const struct series *s = map_get(&h->series, digest_of(key, digest));
     const struct ring *ring = &rings[whole_day];
     const int64_t first = now_s / ring->step_s - ring->length + 1;
     char start[TIME_TEXT];

@@ -1,6 +1,6 @@
 /*
  * The last day of each pod, workload and namespace, in memory only: an hour by the minute, and 24
- * hours by the quarter. A series has a fixed size.
+ * hours by the quarter. A series has a fixed size, whatever the length of its key.
  *
  * Each sample of the cluster is one round: usage_recent_begin, usage_recent_add for each pod that
  * is scheduled and not finished, and usage_recent_end. A pod's series ends with the pod. Others
@@ -23,12 +23,15 @@ struct usage_recent { /* all zero is empty */
     uint64_t round;
     int64_t time_s; /* of this round */
     bool limited;   /* something has found no room in it */
+    int64_t last_s; /* of the last round that has ended; or 0 */
 };
 
 struct recent_pod {
     struct str namespace_key, workload_key, key; /* of its series; the last two may be equal */
     struct str uid;
-    bool measured; /* its node has reported; else only the keys count */
+    int64_t created_s;
+    bool measured;    /* its node has reported; else only the keys count */
+    bool has_traffic; /* that report has received_bytes and sent_bytes */
     double cpu_millicores, memory_bytes;
     int64_t received_bytes, sent_bytes, restarts; /* since the pod began */
 };

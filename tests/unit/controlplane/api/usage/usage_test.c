@@ -451,6 +451,71 @@ static void the_series_in_memory_are_bounded(void **state)
     usage_recent_done(&h);
 }
 
+static void a_long_name_takes_no_more_memory(void **state)
+{
+    enum { NAME_BYTES = 1 << 20 };
+    struct usage_recent h = {0};
+    struct map_iter it;
+    struct str key;
+    void *value;
+    const struct recent_pod pod = {.namespace_key = STR("shop"),
+                                   .workload_key = str_of(TEXT("%*d", NAME_BYTES, 1)),
+                                   .key = STR("web"),
+                                   .measured = true};
+    (void)state;
+    usage_recent_begin(&h, 1800000000);
+    assert_int_equal(usage_recent_add(&h, &pod), 0);
+    usage_recent_end(&h);
+    for (map_iter_init(&h.series, &it); map_iter_next(&h.series, &it, &key, &value);)
+        assert_true(key.n <= 64);
+    assert_non_null(usage_recent_history(&h, &f->arena, pod.workload_key, false, 1800000000));
+    assert_null(
+        usage_recent_history(&h, &f->arena, str_of(TEXT("%*d", NAME_BYTES, 2)), false, 1800000000));
+    usage_recent_done(&h);
+}
+
+static void a_report_without_traffic_does_not_reset_the_counters(void **state)
+{
+    (void)state;
+    pass_minutes(3);
+    earlier_release = true;
+    pass_minutes(1);
+    earlier_release = false;
+    pass_minutes(1);
+    assert_string_equal(tail(WEB_HOUR, "receivedBytesPerSecond", 3), " 100 0 100");
+}
+
+static void the_first_restarts_of_a_new_pod_count(void **state)
+{
+    (void)state;
+    pass_minutes(1);
+    expect(ask(f, "POST", "/api/v1/namespaces/shop/pods",
+               "{\"metadata\":{\"name\":\"new\"},\"spec\":{\"nodeName\":\"n1\",\"containers\":[{"
+               "\"name\":\"c\",\"image\":\"i\"}]}}"),
+           201);
+    expect(ask(f, "PATCH", "/api/v1/namespaces/shop/pods/new/status",
+               "{\"status\":{\"containerStatuses\":[{\"name\":\"c\",\"restartCount\":3}]}}"),
+           200);
+    pass_minutes(2);
+    assert_string_equal(tail("subject=Namespace&window=1h", "restarts", 3), " 0 3 0");
+}
+
+static void a_subject_is_read_only_in_its_own_namespace(void **state)
+{
+    const struct api_peer jane = {
+        .has_cert = true, .cert_user = "jane", .cert_not_after_s = 1900000000};
+    (void)state;
+    expect(ask(f, "POST", "/apis/rbac.authorization.k8s.io/v1/namespaces/default/rolebindings",
+               "{\"metadata\":{\"name\":\"b\"},\"roleRef\":{\"kind\":\"ClusterRole\",\"name\":"
+               "\"cluster-admin\"},\"subjects\":[{\"kind\":\"User\",\"name\":\"jane\"}]}"),
+           201);
+    expect(ask_with(f, &jane, "GET", SHOP "?" WEB_HOUR, NULL, NULL, NULL), 403);
+    assert_non_null(json_get(get(SHOP "?" WEB_HOUR, 200)->json, "history"));
+    assert_null(json_get(
+        get(API "/namespaces/default/namespaceusages/default?" WEB_HOUR, 200)->json, "history"));
+    get(API "/namespaces/default/namespaceusages/shop?" WEB_HOUR, 404);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -461,6 +526,12 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_pod_and_its_workload_have_a_day_in_memory, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(the_series_in_memory_are_bounded, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_long_name_takes_no_more_memory, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_report_without_traffic_does_not_reset_the_counters, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(the_first_restarts_of_a_new_pod_count, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_subject_is_read_only_in_its_own_namespace, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(what_was_not_measured_is_a_gap, setup, teardown),
         cmocka_unit_test_setup_teardown(a_sample_counts_for_the_minute_in_which_it_ends, setup,
                                         teardown),
