@@ -72,9 +72,25 @@ static bool is_disposable(const struct alert *alert)
            !cstr_eq(alert->reason, OVERFLOW_REASON);
 }
 
-static bool make_room(struct alerts *t)
+static bool is_workload(const char *kind)
+{
+    return cstr_eq(kind, "Deployment") || cstr_eq(kind, "StatefulSet") ||
+           cstr_eq(kind, "DaemonSet");
+}
+
+static bool make_room(struct alerts *t, const struct alert *wanted)
 {
     struct alert *alert, *next;
+    size_t rivals = 0;
+    LIST_EACH (alert, &t->all, link)
+        rivals += is_workload(wanted->kind) && is_workload(alert->kind);
+    LIST_EACH_SAFE (alert, next, &t->all, link)
+        if (rivals >= ALERTS_WORKLOADS_MAX && is_workload(alert->kind) && is_disposable(alert)) {
+            forget(t, alert);
+            rivals--;
+        }
+    if (rivals >= ALERTS_WORKLOADS_MAX)
+        return false;
     LIST_EACH_SAFE (alert, next, &t->all, link)
         if (t->count >= ALERTS_MAX && is_disposable(alert))
             forget(t, alert);
@@ -119,7 +135,7 @@ static int add_problems(struct alerts *t, const struct json *problems)
     for (const struct json *p = json_first(problems); p; p = p->next) {
         identify(&wanted, json_path_cstr(p, "reason"), json_get(p, "object"));
         alert = find(t, &wanted);
-        if (!alert && !make_room(t))
+        if (!alert && !make_room(t, &wanted))
             unplaced++;
         else if (!alert && !(alert = add(t, &wanted)))
             return -E_NOMEM;
@@ -191,16 +207,25 @@ static void step_absent(struct alerts *t, struct alert *alert, int64_t now_ms)
     }
 }
 
+static bool only_counts_some_workloads(const struct json *problems)
+{
+    for (const struct json *p = json_first(problems); p; p = p->next)
+        if (is_workload(json_path_cstr(p, "object.kind")) && !json_path_str(p, "object.name").n)
+            return true;
+    return false;
+}
+
 int alerts_observe(struct alerts *t, const struct alerts_check *check)
 {
     struct alert *alert, *next;
     LIST_EACH (alert, &t->all, link)
         alert->problems = 0;
     const int rc = add_problems(t, check->problems);
+    const bool uncertain = only_counts_some_workloads(check->problems);
     LIST_EACH_SAFE (alert, next, &t->all, link) {
         if (alert->problems)
             step_present(alert, check);
-        else if (!check->partial && rc == 0)
+        else if (!check->partial && rc == 0 && !(uncertain && is_workload(alert->kind)))
             step_absent(t, alert, check->now_ms);
     }
     return rc;

@@ -13,6 +13,8 @@
  * grows with each return, so it then stays Firing. A change of its messages, other than of their
  * digits, is sent again with the same growing delay. An alert is forgotten only when the receiver
  * knows its state.
+ *
+ * While a check only counts some workloads, none of them is taken to be absent.
  */
 #ifndef API_NOTIFY_ALERTS_H
 #define API_NOTIFY_ALERTS_H
@@ -22,7 +24,8 @@
 
 enum {
     ALERTS_CHECK_MS = 15 * 1000,
-    ALERTS_MAX = 256, /* and one that counts the problems without room */
+    ALERTS_MAX = 256,           /* and one that counts the problems without room */
+    ALERTS_WORKLOADS_MAX = 128, /* of those, so that tenants leave room for the cluster's */
     ALERT_MESSAGE_BYTES = 1024,
 };
 

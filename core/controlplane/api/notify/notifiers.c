@@ -56,6 +56,7 @@ static bool step_one(void *ctx, struct store_value *v)
     if (json_path_bool(object, "spec.workloads", false)) {
         all->wants_workloads = true;
         check.problems = round->with_workloads ?: check.problems;
+        check.partial |= round->leading && !round->with_workloads;
     }
     if (round->others_report && !notifier_reports_quorum(n))
         check.problems = NULL;
