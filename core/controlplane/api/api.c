@@ -471,8 +471,13 @@ static void dispatch_current(struct api_request *r)
     }
     if (revocations_check(r) != 0 || console_login_check(r) != 0) /* again: this replica may have been behind */
         return;
-    if (refuse_old_node(r) != 0 || console_login_handle(r))
+    if (refuse_old_node(r) != 0)
         return;
+    if (console_login_handle(r)) {
+        if (r->oidc_wait) /* an anonymous caller must not hold a seat while the issuer is slow */
+            flow_begun(r);
+        return;
+    }
     if (str_is(r->url.path, CLUSTER_NET_PATH) && user_in(&r->user, "system:authenticated")) {
         serve_cluster_net(r);
         return;

@@ -2,7 +2,9 @@
 """The web console's login at a real OpenID Connect provider, in Chromium. Needs root."""
 
 import contextlib
+import http.client
 import json
+import signal
 import socket
 import ssl
 import subprocess
@@ -19,16 +21,18 @@ import npm
 from control import Control, expect, run
 from page import Page
 from pods import same
-from waiting import DEADLINE, retry
+from waiting import DEADLINE, retry, until
 
 MODULES = npm.install(npm.locked(linters=True, lock=HERE / "provider/package-lock.json")) / "node_modules"
 PORT = 8443
 BUTTON = f"Log in with 127.0.0.1:{PORT}"
+LOGIN = json.dumps({"code": "a", "verifier": "b" * 43, "redirectURI": "https://127.0.0.1/ui/"})
 held = contextlib.ExitStack()
 
 
 class Bed(Control):
     page: Page
+    provider: subprocess.Popen[bytes]
 
 
 def console(c: Bed) -> str:
@@ -57,9 +61,9 @@ def it_is_off_by_default(c: Bed) -> None:
     key, certificate = f"{held.enter_context(tempfile.TemporaryDirectory())}/issuer.key", f"{c.data}/issuer.crt"
     subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=issuer",
                     "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", key, "-out", certificate], check=True, capture_output=True)
-    provider = held.enter_context(subprocess.Popen(["node", HERE / "provider/serve.mjs", MODULES, str(PORT), key, certificate, console(c)],
+    c.provider = held.enter_context(subprocess.Popen(["node", HERE / "provider/serve.mjs", MODULES, str(PORT), key, certificate, console(c)],
                                                    stdout=c.log_file, stderr=c.log_file))
-    held.callback(provider.terminate)
+    held.callback(c.provider.terminate)
     retry(lambda: socket.create_connection(("127.0.0.1", PORT)).close(), errors=(ConnectionRefusedError,))
     start(c)
     same(anonymous(c)[0], 401)
@@ -120,8 +124,32 @@ def a_bad_request_is_refused(c: Bed) -> None:
     expect(status == 502 and "invalid_grant" in said, said)
 
 
+def logins_are_limited_and_their_clients_may_leave(c: Bed) -> None:
+    """Those that are admitted wait for the stopped issuer."""
+    context = ssl.create_default_context(cafile=c.certificates()[2])
+    c.provider.send_signal(signal.SIGSTOP)
+    with contextlib.ExitStack() as stack:
+        stack.callback(c.provider.send_signal, signal.SIGCONT)
+        for _ in range(25):
+            client = stack.enter_context(contextlib.closing(http.client.HTTPSConnection("127.0.0.1", c.port, context=context)))
+            client.request("POST", "/console/oidc", LOGIN)
+    for _ in range(1000):
+        if (response := anonymous(c, LOGIN))[0] != 502:
+            break
+    expect(response[0] == 429 and "too many logins" in response[1], response)
+    retry(lambda: same(anonymous(c, LOGIN)[0], 502))
+
+
+def only_the_log_says_why_the_issuer_cannot_be_reached(c: Bed) -> None:
+    c.provider.terminate()
+    c.provider.wait()
+    status, said = until(lambda: anonymous(c, LOGIN), lambda response: response[0] != 429)
+    expect(status == 502 and "cannot be reached" in said and "127.0.0.1" not in said, said)
+
+
 STEPS = [it_is_off_by_default, a_refusal_of_the_provider_is_shown, a_user_logs_in_and_returns_to_the_page,
-         a_response_counts_only_for_the_login_that_this_tab_began, a_bad_request_is_refused]
+         a_response_counts_only_for_the_login_that_this_tab_began, a_bad_request_is_refused,
+         logins_are_limited_and_their_clients_may_leave, only_the_log_says_why_the_issuer_cannot_be_reached]
 
 if __name__ == "__main__":
     host_node.enter_namespace()

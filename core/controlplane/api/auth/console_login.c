@@ -423,7 +423,8 @@ static int offer_to_remember(struct api_request *r, const struct console_record 
     const int64_t until_s = browser_record(r).expires_s;
     char text[TIME_TEXT];
     time_format(until_s * 1000000, text);
-    if (until_s > session->expires_s && is_fresh_from_link(r->api, session->content))
+    if (until_s > session->expires_s && is_fresh_from_link(r->api, session->content) &&
+        format_allows(store_format(r->api->store), GATE_REMEMBERED_BROWSERS))
         json_set_cstr(&r->work, r->console_login->response, "rememberUntil", text);
     return r->work.failed ? -E_NOMEM : 0;
 }

@@ -31,7 +31,7 @@ void flow_tick(struct api *api); /* each second */
 
 /* A step (request.h), once the user is known. go_on follows REQUEST_WAITS. */
 int flow_admit(struct api_request *r, void (*go_on)(struct api_request *r)) MUST_CHECK;
-/* A watch has begun. */
+/* A watch, or a wait for another server, has begun. */
 void flow_begun(struct api_request *r);
 void flow_end(struct api_request *r);
 bool flow_waits(const struct api_request *r);

@@ -338,6 +338,19 @@ static void new_values_need_a_format(void **state)
     }
 }
 
+static void the_keys_of_the_console_login_need_their_format(void **state)
+{
+    static const char *const cases[] = {"api: {oidc: {console_login: true}}",
+                                        "api: {oidc: {console_scope: openid}}"};
+    const uint32_t format = format_of_gate(GATE_OIDC_LOGIN_KEYS);
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        const struct json *layer = yaml(cases[i]), *value;
+        assert_null(config_format_find_refused(config_additions, layer, format, &value));
+        assert_non_null(config_format_find_refused(config_additions, layer, format - 1, &value));
+    }
+}
+
 static int free_arena(void **state)
 {
     (void)state;
@@ -349,6 +362,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(new_values_need_a_format),
+        cmocka_unit_test(the_keys_of_the_console_login_need_their_format),
         cmocka_unit_test(every_key_says_what_its_change_takes),
         cmocka_unit_test(a_changed_secret_restarts_the_roles_that_get_it),
         cmocka_unit_test(keys_that_must_be_the_same_are_cluster_wide),

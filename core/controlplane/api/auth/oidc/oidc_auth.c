@@ -16,6 +16,10 @@
 enum {
     REQUEST_BYTES = 16 * 1024, /* besides the token and the body */
     LOG_INTERVAL_MS = 10 * 1000,
+    /* Anybody can cause a request for tokens, and an issuer that bans this server's address for too
+     * many would stop the fetches of its keys too. */
+    LOGINS_AT_ONCE = 20,
+    LOGIN_INTERVAL_MS = 1000,
 };
 
 struct oidc_issuer {
@@ -30,6 +34,7 @@ struct oidc_issuer {
 struct oidc_auth {
     struct api *api;
     int64_t next_log_ms;
+    int64_t logins_paid_ms; /* each request for tokens moves it ahead by LOGIN_INTERVAL_MS */
     size_t count;
     struct oidc_issuer issuers[];
 };
@@ -187,6 +192,34 @@ const struct oidc_keys_status *oidc_auth_status(struct oidc_auth *auth, struct s
     return issuer ? oidc_keys_status(issuer->keys) : NULL;
 }
 
+static void log_rarely(struct oidc_auth *auth, const char *what, const char *why)
+{
+    const int64_t now_ms = loop_now_ms(auth->api->loop);
+    if (now_ms < auth->next_log_ms)
+        return;
+    auth->next_log_ms = now_ms + LOG_INTERVAL_MS;
+    log_warn("OIDC %s: %s", what, why);
+}
+
+/* The reason can name a proxy, so an anonymous caller does not get it. */
+static void fail_unreachable(struct api_request *r, const char *why)
+{
+    log_rarely(r->api->oidc, "login failed", why);
+    fail_status(r, 502, "BadGateway", NULL, "the OIDC issuer cannot be reached: see the log of %s",
+                r->api->node_name);
+}
+
+static bool admit_login(struct oidc_auth *auth)
+{
+    const int64_t now_ms = loop_now_ms(auth->api->loop);
+    if (auth->logins_paid_ms < now_ms)
+        auth->logins_paid_ms = now_ms;
+    if (auth->logins_paid_ms - now_ms > (int64_t)(LOGINS_AT_ONCE - 1) * LOGIN_INTERVAL_MS)
+        return false;
+    auth->logins_paid_ms += LOGIN_INTERVAL_MS;
+    return true;
+}
+
 static void got_tokens(void *ctx, const struct url_result *result)
 {
     struct oidc_wait *w = ctx;
@@ -194,7 +227,10 @@ static void got_tokens(void *ctx, const struct url_result *result)
     w->claim = NULL;
     request_enter(r);
     oidc_auth_release(r);
-    w->got_tokens(r, result);
+    if (result->rc < 0)
+        fail_unreachable(r, result->message);
+    else
+        w->got_tokens(r, result);
     request_leave(r);
 }
 
@@ -207,6 +243,10 @@ void oidc_auth_request_tokens(struct api_request *r, struct str url, struct str 
     struct oidc_issuer *issuer = issuer_at(r->api->oidc, url);
     struct err err = {0};
     ASSERT(issuer);
+    if (!admit_login(r->api->oidc)) {
+        fail_status(r, 429, "TooManyRequests", NULL, "too many logins at once: try again");
+        return;
+    }
     int rc = begin_wait(issuer, r, &(struct token_query){.token = form}, &err);
     if (rc == 0) {
         const struct url_request_options o = {
@@ -226,20 +266,16 @@ void oidc_auth_request_tokens(struct api_request *r, struct str url, struct str 
     if (rc == -E_TOO_MANY)
         api_pool_refuse(r, API_POOL_OIDC_BYTES);
     else if (rc < 0)
-        fail_status(r, 503, "ServiceUnavailable", NULL, "the OIDC issuer: %s", err.text);
+        fail_unreachable(r, err.text);
 }
 
 /* The response is a bare 401, as upstream's. Only the holder of a genuine token learns more. */
 static void report(struct api_request *r, const struct oidc_check *check, const char *refusal)
 {
-    struct oidc_auth *auth = r->api->oidc;
-    const int64_t now_ms = loop_now_ms(r->api->loop);
     if (check->authentic && (refusal || check->warning))
         request_warn(r, "%s", refusal ? refusal : check->warning);
-    if (refusal && now_ms >= auth->next_log_ms) {
-        auth->next_log_ms = now_ms + LOG_INTERVAL_MS;
-        log_warn("OIDC token refused: %s", refusal);
-    }
+    if (refusal)
+        log_rarely(r->api->oidc, "token refused", refusal);
 }
 
 int oidc_auth_verify(struct oidc_issuer *issuer, struct api_request *r, const struct token_query *q,

@@ -22,7 +22,7 @@ int oidc_auth_verify(struct oidc_issuer *issuer, struct api_request *r, const st
 /* Of the issuer with this URL; NULL if it could not be set up. */
 const struct oidc_keys_status *oidc_auth_status(struct oidc_auth *auth, struct str url);
 /* Posts a form to the token endpoint of an issuer that has one. Either fails the request, or calls
- * `done` later, which must answer it. */
+ * `done` later with a complete response, which must answer it. Its rate is limited. */
 void oidc_auth_request_tokens(struct api_request *r, struct str url, struct str form,
                               void (*done)(struct api_request *r, const struct url_result *result));
 /* Cancels the request's wait, if it has one. */

@@ -30,7 +30,7 @@ static void redeemed(struct api_request *r, const struct url_result *result)
 {
     struct arena *a = &r->arena;
     struct json *body = NULL, *response = json_new(a, JSON_OBJECT);
-    if (result->rc < 0 || json_parse(a, arena_str(a, result->body), NULL, &body, NULL) < 0)
+    if (json_parse(a, arena_str(a, result->body), NULL, &body, NULL) < 0)
         body = NULL;
     const struct str token = json_path_str(body, "id_token");
     const char *error = json_path_cstr(body, "error");

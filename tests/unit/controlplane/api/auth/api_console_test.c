@@ -205,6 +205,12 @@ static void records_are_bounded_and_the_largest_holder_gives_way(void **state)
     assert_int_equal(status_after(f, login(f, account(f)), 0), 200); /* the other pool */
 }
 
+static void raise_format(struct fixture *f)
+{
+    const char *format = arena_printf(&f->arena, "%u", format_of_gate(GATE_REMEMBERED_BROWSERS));
+    assert_int_equal(node_put(&f->node, STORE_FORMAT_KEY, format), 0);
+}
+
 static struct api_peer signed_by(struct fixture *f, const struct pki_ca *ca, int64_t now_s)
 {
     CLEANUP_BUF struct buf text;
@@ -221,6 +227,7 @@ static void a_signed_code_needs_the_cas_key_and_works_once(void **state)
     assert_int_equal(pki_ca_make("ca", NOW_S, &ca, NULL), 0);
     assert_int_equal(pki_ca_make("ca", NOW_S, &other, NULL), 0);
     char *former = f->api->ca_pem;
+    raise_format(f);
     f->api->ca_pem = arena_printf(&f->arena, "%s", buf_cstr(&ca.cert_pem));
     const struct api_peer good = signed_by(f, &ca, NOW_S), foreign = signed_by(f, &other, NOW_S);
     const char *signature = strrchr(foreign.authorization, '.');
@@ -304,12 +311,6 @@ static struct api_peer come_back(struct fixture *f, const struct browser *b)
     return bearer(f, call(f, one, "POST", sign(f, b, one)), "token");
 }
 
-static void raise_format(struct fixture *f)
-{
-    const char *format = arena_printf(&f->arena, "%u", format_of_gate(GATE_REMEMBERED_BROWSERS));
-    assert_int_equal(node_put(&f->node, STORE_FORMAT_KEY, format), 0);
-}
-
 static struct api_peer lasting(const char *user)
 {
     struct api_peer peer = certificate(user);
@@ -385,6 +386,54 @@ static void a_browser_is_listed_and_ends_when_it_or_its_credential_is_revoked(vo
     }
 }
 
+static void remembering_is_offered_only_once_the_format_allows_it(void **state)
+{
+    struct fixture *f = *state;
+    for (int allowed = 0; allowed < 2; allowed++, raise_format(f)) {
+        const struct answer *a = call(f, code(f, lasting("jane")), "POST", CONSOLE_SESSION_PATH);
+        expect(a, 201);
+        assert_int_equal(json_get(a->json, "rememberUntil") != NULL, allowed);
+    }
+}
+
+static void a_browser_ends_with_a_revoked_certificate_or_ca(void **state)
+{
+    struct fixture *f = *state;
+    raise_format(f);
+    struct browser jane = remember(f, login(f, certificate("jane"))),
+                   joe = remember(f, login(f, certificate("joe")));
+    const struct api_peer session = come_back(f, &jane);
+    expect(ask(f, "POST", "/apis/machine.keelson.dev/v1alpha1/certificaterevocations",
+               "{\"metadata\":{\"name\":\"jane\"},\"spec\":{\"user\":\"jane\"}}"),
+           201);
+    assert_int_equal(status_after(f, session, 0), 401);
+    expect(call(f, jane.secret, "POST", CONSOLE_CHALLENGE_PATH), 401);
+    assert_int_equal(status_after(f, come_back(f, &joe), 0), 200);
+    assert_int_equal(api_set_trust(f->api, STR(NEW_CA)), 0);
+    expect(call(f, joe.secret, "POST", CONSOLE_CHALLENGE_PATH), 401);
+    pki_ca_done(&jane.owner);
+    pki_ca_done(&joe.owner);
+}
+
+static void a_stream_closes_when_its_browser_is_revoked(void **state)
+{
+    struct fixture *f = *state;
+    struct relay relay = {0};
+    struct api_peer admin = certificate("admin");
+    admin.cert_groups = (const char *const[]){"system:masters", NULL};
+    add_node(f);
+    raise_format(f);
+    struct browser b = remember(f, login(f, admin));
+    assert_non_null(open_relay(f, come_back(f, &b), &relay));
+    fixture_pass(f, 2000);
+    assert_int_equal(relay.aborts, 0);
+    expect(call(f, admin, "DELETE", arena_printf(&f->arena, CONSOLE_BROWSERS_PATH "?id=%s", b.id)),
+           200);
+    fixture_pass(f, 2000);
+    assert_int_equal(relay.aborts, 1);
+    pki_ca_done(&b.owner);
+}
+
 static int setup(void **state)
 {
     fixture_freeze(NOW_S);
@@ -406,6 +455,9 @@ int main(void)
         T(records_are_bounded_and_the_largest_holder_gives_way),
         T(a_remembered_browser_needs_its_key_and_lasts_30_days),
         T(a_browser_is_listed_and_ends_when_it_or_its_credential_is_revoked),
+        T(remembering_is_offered_only_once_the_format_allows_it),
+        T(a_browser_ends_with_a_revoked_certificate_or_ca),
+        T(a_stream_closes_when_its_browser_is_revoked),
         T(a_signed_code_needs_the_cas_key_and_works_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
