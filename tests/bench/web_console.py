@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
 """The web console's size, first view, long list and idle memory, as tab-separated rows. A row beyond its limit fails
 the run. BASELINE names a binary without the console to compare the memory with; by default this one is compared with
-itself, with the console and the history turned off. Needs root."""
+itself, with the console and the history turned off. The first view is compared with that of the last release, which is
+built unless LAST_RELEASE_BUILD names it. With words, only those parts run: size, overview, list, memory. Needs root."""
 
+import contextlib
 import gzip
 import http.client
 import json
@@ -23,9 +25,10 @@ sys.path[:0] = [os.path.join(host.TOP, "tests", name) for name in ("lib", "clust
 import hosts  # noqa: E402
 from control import certificates, expect  # noqa: E402
 from page import Page  # noqa: E402
+from released_build import LAST_RELEASE, last_release_build  # noqa: E402
 from waiting import retry  # noqa: E402
 
-RUNS, PODS, IDLE_SECONDS = 15, 10_000, 130
+RUNS, PAIRS, PODS, IDLE_SECONDS = 15, 40, 10_000, 130
 Row = tuple[str, float, str, float | None]  # what, value, unit, limit
 
 # Resolves with the time since the navigation began, when the page has all its data and is painted.
@@ -59,14 +62,46 @@ def size_rows() -> Iterator[Row]:
         yield "all files, compressed", sum(len(gzip.compress(p.read_bytes(), 9)) for p in Path(directory).iterdir()) / 1000, "KB", 350
 
 
-def load_ms(page: Page, url: str, runs: int) -> float:
-    def once() -> float:
-        page.driver.get("about:blank")
-        page.driver.execute_cdp_cmd("Network.clearBrowserCache", {})
-        time.sleep(0.5)
-        page.driver.get(url)
-        return float(page.run("return complete"))
-    return statistics.median(once() for _ in range(runs))
+def load_ms(page: Page, url: str) -> float:
+    page.driver.get("about:blank")
+    page.driver.execute_cdp_cmd("Network.clearBrowserCache", {})
+    time.sleep(0.5)
+    page.driver.get(url)
+    return float(page.run("return complete"))
+
+
+def start(stack: contextlib.ExitStack, name: str, program: str = host.KEELSON) -> host.ControlPlane:
+    server = host.ControlPlane(name, program=program)
+    stack.callback(server.stop)
+    return server
+
+
+def new_page(stack: contextlib.ExitStack) -> Page:
+    page = Page()
+    stack.callback(page.close)
+    page.driver.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": COMPLETE})
+    time.sleep(3)  # for Chromium's own start
+    return page
+
+
+def log_in(page: Page, server: host.ControlPlane) -> tuple[str, float]:
+    """The console's address, and the time until its overview was complete."""
+    link = subprocess.check_output([server.program, "ui", "--kubeconfig", server.kubeconfig], text=True).strip()
+    page.driver.get(link)
+    return link.partition("#")[0], page.run("return complete")
+
+
+def overview_rows(released: str) -> Iterator[Row]:
+    """The two take turns, and each goes first in half of the pairs, so that both meet the same load of the machine."""
+    with contextlib.ExitStack() as stack:
+        servers = start(stack, "console"), start(stack, "console-released", released)
+        page = new_page(stack)
+        (new, first_ms), (old, _) = (log_in(page, server) for server in servers)
+        yield "login link to complete overview, in a new browser, once", first_ms, "ms", None
+        pairs = [{url: load_ms(page, url) for url in ((new, old) if n % 2 else (old, new))} for n in range(PAIRS)]
+        yield "complete overview, empty cache", statistics.median(pair[new] for pair in pairs), "ms", 300
+        yield f"the same in {LAST_RELEASE}", statistics.median(pair[old] for pair in pairs), "ms", None
+        yield f"slower than {LAST_RELEASE}, median of {PAIRS} pairs", statistics.median(pair[new] - pair[old] for pair in pairs), "ms", 0
 
 
 def create_pods(server: host.ControlPlane) -> None:
@@ -83,27 +118,18 @@ def create_pods(server: host.ControlPlane) -> None:
         expect(response.status == 201, response.read())
 
 
-def browser_rows() -> Iterator[Row]:
-    server, page = host.ControlPlane("console"), Page()
-    try:
-        link = subprocess.run([host.KEELSON, "ui", "--kubeconfig", server.kubeconfig], capture_output=True, text=True, check=True).stdout.strip()
-        root = link.partition("#")[0]
-        page.driver.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": COMPLETE})
-        time.sleep(3)  # for Chromium's own start
-        page.driver.get(link)
-        yield "login link to complete overview, in a new browser, once", page.run("return complete"), "ms", None
-        yield "complete overview, empty cache", load_ms(page, root, RUNS), "ms", 300
+def list_rows() -> Iterator[Row]:
+    with contextlib.ExitStack() as stack:
+        server, page = start(stack, "console"), new_page(stack)
+        root, _ = log_in(page, server)
         page.driver.get("about:blank")
         create_pods(server)
-        yield f"{PODS:,} pods: load all", load_ms(page, root + "#/pods", 3), "ms", None
+        yield f"{PODS:,} pods: load all", statistics.median(load_ms(page, root + "#/pods") for _ in range(3)), "ms", None
         page.shows(f"of {PODS}")
         for what, action in (("sort", CLICK % "Name"), ("next page", CLICK % "Next"), ("filter", TYPE)):
             yield f"{PODS:,} pods: {what}", statistics.median(page.run(UNTIL_PAINTED % action, n + 1) for n in range(RUNS)), "ms", 100
         page.run(TYPE, "")
         yield f"{PODS:,} pods, sorted and filtered, 50 changes a second: longest pause", page.run(CHURN), "ms", 200
-    finally:
-        page.close()
-        server.stop()
 
 
 def memory_rows() -> Iterator[Row]:
@@ -132,14 +158,17 @@ def memory_rows() -> Iterator[Row]:
 
 
 def main() -> int:
+    chosen = sys.argv[1:] or ["size", "overview", "list", "memory"]
+    released = str(last_release_build() / "keelson") if "overview" in chosen else ""  # its build needs the network
+    parts = {"size": size_rows(), "overview": overview_rows(released), "list": list_rows(), "memory": memory_rows()}
     hosts.enter_namespace()
     hosts.ip("link", "set", "lo", "up")
     beyond = False
-    for rows in (size_rows, browser_rows, memory_rows):
-        for what, value, unit, limit in rows():
+    for name in chosen:
+        for what, value, unit, limit in parts[name]:
             missed = limit is not None and value > limit
             beyond |= missed
-            print(f"{what}\t{value:,.0f} {unit}" + (f" ({'BEYOND the ' * missed}limit {limit})" if limit else ""), flush=True)
+            print(f"{what}\t{value:,.0f} {unit}" + (f" ({'BEYOND the ' * missed}limit {limit})" if limit is not None else ""), flush=True)
     return int(beyond)
 
 
