@@ -1,6 +1,5 @@
 // The web console: a client of the public API that has only the user's rights.
 import "@xterm/xterm/css/xterm.css";
-import "uplot/dist/uPlot.min.css";
 import "./styles/base.css";
 import "./styles/layout.css";
 import "./styles/components.css";

@@ -88,6 +88,62 @@ def a_remembered_browser_comes_back_until_it_is_revoked(shop: Shop, page: Page) 
     shop.log_in()
 
 
+def a_remembered_browser_survives_failures_and_is_renewed(shop: Shop, page: Page) -> None:
+    def browsers() -> list[str]:
+        return [item["id"] for item in json.loads(shop.k("get", "--raw", "/console/browsers"))["items"]]
+
+    def respond(path: str, response: str) -> None:
+        page.run(f"""const real = fetch; window.replaced = 0;
+            window.fetch = (url, options) => url.startsWith(arguments[0]) ? (replaced++, {response}) : real(url, options)""", path)
+
+    page.click("Remember this browser")
+    page.loses("", at=".offer")
+    page.shows("Overview", at="h1")
+    [first] = browsers()
+    token = page.run("return sessionStorage['keelson.token']")
+    respond("/apis/machine.keelson.dev/v1alpha1/costs", "Promise.resolve(new Response('Refused by a backend', {status: 401}))")
+    page.go("costs")
+    page.shows("Refused by a backend", at=".notice")
+    same(page.run("return sessionStorage['keelson.token']"), token)
+
+    shop.log_in()
+    respond("/console/browsers?key", "Promise.resolve(new Response('No quorum', {status: 503}))")
+    page.click("Remember this browser")
+    page.shows("No quorum", at=".offer")
+    same(browsers(), [first])
+    page.run("const real = Date.now; Date.now = () => real() + 15 * 60_000")
+    page.loses("", at=".offer")
+    page.run("sessionStorage.clear()")
+    page.driver.refresh()
+    page.shows("Overview", at="h1")
+
+    shop.log_in()
+    page.click("Remember this browser")
+    retry(lambda: expect(len(now := browsers()) == 1 and now != [first], now))
+    page.shows("Overview", at="h1")
+    respond("/console/challenge", "new Promise(() => {})")
+    page.run("fetch('/console/session', {method: 'DELETE', headers: {Authorization: 'Bearer ' + sessionStorage['keelson.token']}})")
+    page.field("Or paste a token")
+    shop.log_in()
+    page.click("Log out")
+    retry(lambda: same(browsers(), []))
+    shop.log_in()
+
+
+def only_what_the_rights_allow_is_offered_or_requested(shop: Shop, page: Page) -> None:
+    shop.create("networking.k8s.io/v1", "Ingress", "private", spec={
+        "tls": [{"secretName": "absent"}], "rules": [{"host": "private.example", "http": {"paths": [
+            {"path": "/", "pathType": "Prefix", "backend": {"service": {"name": "absent", "port": {"number": 80}}}}]}}]})
+    shop.log_in_with("router", {"list watch": "ingresses.networking.k8s.io services endpointslices.discovery.k8s.io"})
+    page.run("performance.clearResourceTimings()")
+    page.go("network")
+    page.row("private.example")
+    retry(lambda: same(page.texts(".pages a"), ["Overview", "Search", "Network", "Resources"]))
+    same(page.run("return performance.getEntriesByType('resource').map(e => e.name).filter(name => name.includes('/secrets/'))"), [])
+    shop.k("delete", "ingress", "private")
+    shop.log_in()
+
+
 def a_viewer_of_one_namespace_sees_it_and_may_not_act(shop: Shop, page: Page) -> None:
     page.click("Log out")
     page.fill("Or paste a token", shop.shell.run(GUIDE, "Give someone access").split()[-1])
@@ -149,5 +205,6 @@ def a_link_cannot_name_another_api_path(_: Shop, page: Page) -> None:
 
 
 STEPS = [a_link_logs_in_once_and_logout_ends_the_session, a_remembered_browser_comes_back_until_it_is_revoked,
+         a_remembered_browser_survives_failures_and_is_renewed, only_what_the_rights_allow_is_offered_or_requested,
          a_viewer_of_one_namespace_sees_it_and_may_not_act,
          names_annotations_events_and_logs_stay_text, a_link_cannot_name_another_api_path]

@@ -4,6 +4,7 @@ import functools
 import sys
 
 import pages
+from control import expect
 from page import Page
 from pods import same
 from shop import DATABASE, VIEWS, Shop
@@ -41,13 +42,17 @@ def an_empty_page_leads_to_a_running_application(shop: Shop, page: Page) -> None
         page.shows("Deploy an image", at=".empty")
     page.picture("empty")
     page.click("Deploy an image")
-    for label, text in (("Image", "demo/web:1"), ("Port that it listens on (optional)", "8080"), ("Host name for HTTP (optional)", "Not/a/host"),
+    for label, text in (("Image", "demo/web:1"), ("Port that it listens on (optional)", "8080"), ("Host name for HTTP (optional)", "not..a.host"),
                         ("Folder to keep on a volume (optional)", "/data"), ("Size of the volume", "100Mi")):
         page.fill(label, text)
     page.click("Deploy")
-    page.shows("Not/a/host", "Nothing was created", at="[role=alert]")
+    page.shows("not..a.host", "Nothing was created", at="[role=alert]")
     same(shop.k("-n", "fresh", "get", "pvc,deployments,services", "-o", "name"), "")
-    page.fill("Host name for HTTP (optional)", "fresh.example")
+    for label, wrong, rule, right in (("Image", "docker run web", "only the image's name", "demo/web:1"), ("Name", "My Shop", "lower-case", "web"),
+                                      ("Size of the volume", "10", "a unit", "100Mi"), ("Host name for HTTP (optional)", "http://a/", "without http", "fresh.example")):
+        page.fill(label, wrong)
+        expect(rule in (said := page.field(label).get_property("validationMessage")), said)
+        page.fill(label, right)
     page.picture("deploy-filled")
     page.click("Deploy")
     page.shows("Available", "1 of 1 ready", at=".facts")
@@ -107,7 +112,9 @@ def axe_finds_nothing(shop: Shop, page: Page) -> None:
             page.settle()
             found.update(dict.fromkeys(violations(page), f"{name}, {scheme}"))
 
-    for name, path in VIEWS.items():
+    tabs = {"storage": VIEWS["node"] + "/storage", "disk": VIEWS["node"] + "/disk", "pod usage": DATABASE + "/usage",
+            "files": "object/-/PersistentVolumeClaim/shop/data-db-0/files"}
+    for name, path in (VIEWS | tabs).items():
         page.go(path)
         if name == "settings":
             page.fill("Filter keys", "network")
@@ -116,6 +123,9 @@ def axe_finds_nothing(shop: Shop, page: Page) -> None:
     page.click("Delete")
     check("dialog")
     page.confirm("Cancel")
+    page.emulate(390, 800)
+    page.click("Menu")
+    check("menu")
     page.click("Log out")
     check("login")
     shop.log_in()

@@ -11,6 +11,7 @@ from typing import Any, Callable
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[2] / name) for name in ("lib", "docs")]
 import hosts
+from control import expect
 from page import Page
 from pods import same, thing, until
 
@@ -113,6 +114,9 @@ def an_existing_disk_is_mounted_and_gets_a_claim(h: Node, page: Page) -> None:
 def a_data_disk_joins_those_of_the_file_and_is_erased_on_request(h: Node, page: Page) -> None:
     page.click("Add a data disk")
     same(offered(page, "Disk"), ["sdb", "sdd", "sde"])
+    page.shows("sdb · holds data: btrfs", "sdd · no known format", at="dialog select")
+    page.fill("Name", "Big disk")
+    expect("lower-case letters" in (said := page.field("Name").get_property("validationMessage")), said)
     page.fill("Name", "fast")
     choose(page, "Disk", "sdb")
     page.shows("It holds btrfs", at="dialog")
@@ -125,6 +129,7 @@ def a_data_disk_joins_those_of_the_file_and_is_erased_on_request(h: Node, page: 
     page.picture("storage-add")
     page.confirm("Add")
     same(h.configured("data_disks"), {**OF_FILE, "bulk": {"disk": {"serial": "WD-b"}}})
+    page.row("bulk", "Requested")
     same(h.api().get("storageclass", "bulk")["parameters"], {"disk": "bulk"})
     h.report(dataDisks=[FAST, {"name": "bulk", "phase": "Refused", "device": "/dev/sdb", "wipeCode": CODE,
                                "message": f"/dev/sdb holds data. To erase it, set wipe: {CODE}"}])
@@ -152,7 +157,7 @@ def report_mirror(h: Node, state: str, second: dict[str, str], **more: Any) -> N
 
 def a_mirror_is_added_and_its_member_replaced(h: Node, page: Page) -> None:
     h.report(dataDisks=[FAST])
-    page.loses("bulk")
+    page.row("bulk", "Requested")
     page.click("Add a mirror")
     choose(page, "New disk", "sdd")
     page.confirm("Add")

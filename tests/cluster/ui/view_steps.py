@@ -159,7 +159,7 @@ def a_node_shows_graphs_hardware_and_its_log(shop: Shop, page: Page) -> None:
     for period in ("Last hour", "Last 30 days"):
         page.choose("Period", period)
         for title in ("CPU", "Memory", "Disk"):
-            page.shows(title, "peak", at=".chart:has(canvas)")
+            page.shows(title, "peak", at=".chart:has(.curve[d^=M])")
     page.click("Hardware")
     page.shows(f"{shop.get('nodemachine/node2')['status']['hardware']['cpu']['threads']} thread", at=".facts")
     page.row("control", "Running")
@@ -202,8 +202,8 @@ def the_cluster_workloads_and_pods_have_graphs(shop: Shop, page: Page) -> None:
         for period in ("Last 24 hours", "Last hour"):
             page.choose("Period", period)
             for title in ("CPU", "Memory", "Network received", "Network sent"):
-                page.shows(title, "peak", at=".chart:has(canvas)")
-            page.shows("Restarts", "in all", at=".chart:has(canvas)")
+                page.shows(title, "peak", at=".chart:has(.curve[d^=M])")
+            page.shows("Restarts", "in all", at=".chart:has(.curve[d^=M])")
     page.picture("usage")
 
 

@@ -1,5 +1,4 @@
 // Creates a ConfigMap or a Secret with its first key.
-import "../views/shell"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { request } from "../api/client";

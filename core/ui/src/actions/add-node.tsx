@@ -1,4 +1,4 @@
-import "../views/shell"; // see components/lazy.tsx
+import "../views/pages"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { createJoinConfig } from "../api/join";
@@ -40,16 +40,15 @@ export default function AddNode(): VNode {
             ]}
             onChange={setRole}
           />
-          <label class="field">
-            Name (optional)
-            <input
-              pattern="[a-z0-9]([a-z0-9.\-]{0,61}[a-z0-9])?"
-              title="A host name in lower case"
-              autocapitalize="off"
-              value={name}
-              onInput={(event) => setName(event.currentTarget.value)}
-            />
-          </label>
+          <TextField
+            label="Name (optional)"
+            format={[
+              "[a-z0-9]([a-z0-9.\\-]{0,61}[a-z0-9])?",
+              "Use up to 63 lower-case letters, digits, dots and hyphens, with a letter or digit at each end.",
+            ]}
+            value={name}
+            onChange={setName}
+          />
           {role !== "worker" && (
             <TextField
               label="Backup passphrase, if the cluster has one"

@@ -106,7 +106,10 @@ function VolumesForm({ backup }: { backup: Backup }): VNode {
           <TextField
             label="Labels of the claims"
             placeholder="Any, or for example app=db, tier=data"
-            pattern="[\s,]*([^\s,=]+=[^\s,=]*([\s,]+|$))*"
+            format={[
+              "[\\s,]*([^\\s,=]+=[^\\s,=]*([\\s,]+|$))*",
+              "Enter labels as key=value, separated by commas.",
+            ]}
             value={labels}
             onChange={setLabels}
           />
@@ -138,7 +141,7 @@ function VolumesForm({ backup }: { backup: Backup }): VNode {
           <TextField
             label="Percent of the data to verify after each run"
             placeholder="2"
-            pattern="100|\d{1,2}"
+            format={["100|\\d{1,2}", "Enter a whole number from 0 to 100."]}
             value={percent}
             onChange={setPercent}
           />

@@ -4,21 +4,19 @@ import { useState } from "preact/hooks";
 import * as disks from "../api/disks";
 import { Notice, Select } from "../components/basics";
 import { Confirm } from "../components/dialog";
-import { Checkbox, TextField } from "../components/fields";
+import { Checkbox, NAME_FORMAT, TextField } from "../components/fields";
 import { formatBytes, join } from "../model/format";
-
-const NAME = "[a-z0-9]([a-z0-9\\-]{0,61}[a-z0-9])?";
 
 export interface OnMachine {
   machine: disks.Machine;
 }
 
 function NameField(props: { label?: string; value: string; onChange(value: string): void }): VNode {
-  return <TextField label="Name" required pattern={NAME} placeholder="lower-case letters" {...props} />;
+  return <TextField label="Name" required format={NAME_FORMAT} placeholder="lower-case letters" {...props} />;
 }
 
-function describeDisk({ name, model, serial, sizeBytes = 0 }: disks.Disk): string {
-  return join(" · ", name, model, serial, formatBytes(sizeBytes));
+function describeDisk({ name, model, serial, sizeBytes = 0 }: disks.Disk, content?: string): string {
+  return join(" · ", name, content, model, serial, formatBytes(sizeBytes));
 }
 
 /** One of the disks that are not in use. None is preselected, and a disk that takes another's name is not chosen. */
@@ -32,20 +30,28 @@ export function useDiskChoice(
     (one) => one !== except && !disks.purposeOf(machine, one),
   );
   const disk = free.find((one) => describeDisk(one) === chosen);
-  const known = disks.contentsOf(machine, disk?.name ?? "-").filter(({ type }) => type);
+  const held = (one?: disks.Disk): string =>
+    disks
+      .contentsOf(machine, one?.name ?? "-")
+      .filter(({ type }) => type)
+      .map(disks.describeContent)
+      .join(", ");
+  // A narrow list cuts off the end of the text.
+  const option = (one: disks.Disk): [string, string] => [
+    describeDisk(one),
+    describeDisk(one, held(one) ? `holds data: ${held(one)}` : "no known format"),
+  ];
   return [
     disk,
     <>
       <Select
         label={label}
         value={disk ? chosen : ""}
-        options={[["", free.length ? "None" : "No unused disk"], ...free.map(describeDisk)]}
+        options={[["", free.length ? "None" : "No unused disk"], ...free.map(option)]}
         onChange={setChosen}
       />
-      {known.length > 0 && (
-        <Notice severity="warning">
-          It holds {known.map(disks.describeContent).join(", ")}. The node refuses it until you erase it.
-        </Notice>
+      {held(disk) && (
+        <Notice severity="warning">It holds {held(disk)}. The node refuses it until you erase it.</Notice>
       )}
     </>,
   ];

@@ -1,5 +1,4 @@
 // Loads an image archive into nodes, as `keelson image load` does.
-import "../views/shell"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { requestJson, toApiError } from "../api/client";

@@ -1,5 +1,5 @@
 // The counterpart of `kubectl rollout undo`.
-import "../views/shell"; // see components/lazy.tsx
+import "../views/pages"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { request } from "../api/client";

@@ -1,5 +1,4 @@
 // Powers off every appliance.
-import "../views/shell"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { request, warningsOf } from "../api/client";

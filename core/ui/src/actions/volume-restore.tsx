@@ -98,7 +98,7 @@ function TimeChoice({
           label="The newest backup up to this time, in UTC"
           required
           placeholder="2027-01-31 03:00:00"
-          pattern="\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d"
+          format={["\\d{4}-\\d\\d-\\d\\d[ T]\\d\\d:\\d\\d:\\d\\d", "Enter the time as YYYY-MM-DD HH:MM:SS."]}
           value={value.other}
           onChange={(other) => onChange({ ...value, other })}
         />

@@ -5,6 +5,7 @@ export const token = tabStore("keelson.token");
 /** Why the login page is shown, if the user did not choose it. */
 export const loginMessage = new Store("");
 
+export const IDENTITY_PATH = "/apis/authentication.k8s.io/v1/selfsubjectreviews";
 const TIMEOUT_MS = 30_000;
 let clockOffsetMs = 0;
 
@@ -17,7 +18,7 @@ export function now(): number {
 export interface StatusDetails {
   kind?: string;
   name?: string;
-  causes?: { reason?: string; message?: string }[];
+  causes?: { reason?: string; message?: string; field?: string }[];
 }
 
 export class ApiError extends Error {
@@ -84,7 +85,7 @@ export async function responseError(response: Response): Promise<ApiError> {
   );
 }
 
-/** Throws ApiError unless the status is 2xx. A 401 ends the session. */
+/** Throws ApiError unless the status is 2xx. A 401 ends the session, if it is this server's own. */
 export async function request(path: string, options: RequestOptions = {}): Promise<Response> {
   const { method, body, signal, bearer = token.value } = options;
   const headers = new Headers({ Accept: options.accept ?? "application/json, */*" });
@@ -111,8 +112,13 @@ export async function request(path: string, options: RequestOptions = {}): Promi
   if (!path.includes("/proxy/") && Math.abs(offsetMs - clockOffsetMs) > 3000) clockOffsetMs = offsetMs;
   if (response.ok || (options.anyStatus && response.status !== 401)) return response;
   if (response.status === 401 && bearer && bearer === token.value) {
-    loginMessage.set("Your token has expired or was revoked. Log in again.");
-    token.set("");
+    if (path === IDENTITY_PATH) {
+      loginMessage.set("Your token has expired or was revoked. Log in again.");
+      token.set("");
+    } else {
+      // It may be that of an aggregated API server, a kubelet or a pod.
+      await request(IDENTITY_PATH, { method: "POST", body: {} }).catch(() => undefined);
+    }
   }
   throw await responseError(response);
 }

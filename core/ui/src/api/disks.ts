@@ -116,6 +116,32 @@ function currentEntries({ status }: Machine, key: Key, all: Configuration[]): En
   return source?.spec.config?.storage?.[key] ?? JSON.parse(setting.value);
 }
 
+function ownConfiguration({ metadata }: Machine, key: Key, all: Configuration[]): Configuration | undefined {
+  return all
+    .filter(({ spec }) => spec.nodeName === metadata.name && spec.config?.storage?.[key])
+    .sort((a, b) => (a.spec.priority ?? 0) - (b.spec.priority ?? 0))
+    .at(-1);
+}
+
+/** Those that the node reports, and those of its NodeConfiguration that it has not reported yet. */
+export function withRequested<T extends Mounted>(
+  machine: Machine,
+  key: Key,
+  all: KubeObject[],
+  reported: T[] = [],
+): T[] {
+  const entries = ownConfiguration(machine, key, all as Configuration[])?.spec.config?.storage?.[key];
+  const requested = Object.entries(entries ?? {})
+    .filter(([name]) => !reported.some((one) => one.name === name))
+    .map(([name, entry]): Mounted & { writable?: unknown } => ({
+      name,
+      phase: "Requested",
+      message: "The node has not reported it yet.",
+      writable: entry?.writable,
+    }));
+  return [...reported, ...(requested as T[])];
+}
+
 /** Changes one entry in the node's own NodeConfiguration, which it creates if need be. Undefined removes the entry. */
 export async function changeEntry(
   machine: Machine,
@@ -125,10 +151,7 @@ export async function changeEntry(
 ): Promise<void> {
   const nodeName = machine.metadata.name;
   const { items } = await requestJson<{ items: Configuration[] }>(CONFIGURATIONS);
-  const own = items
-    .filter(({ spec }) => spec.nodeName === nodeName && spec.config?.storage?.[key])
-    .sort((a, b) => (a.spec.priority ?? 0) - (b.spec.priority ?? 0))
-    .at(-1);
+  const own = ownConfiguration(machine, key, items);
   const before = own?.spec.config?.storage?.[key] ?? currentEntries(machine, key, items);
   const value = { ...before, [name]: change(Object.hasOwn(before, name) ? before[name] : undefined) };
   const path = `/spec/config/storage/${key}`;

@@ -3,7 +3,7 @@
 import { selectedNamespace } from "../router";
 import { tabStore } from "../store";
 import { base64url, loadKey, storeKey } from "./browser-key";
-import { loginMessage, request, requestJson, sleep, toApiError, token } from "./client";
+import { IDENTITY_PATH, loginMessage, request, requestJson, sleep, toApiError, token } from "./client";
 import { tokenFromProvider } from "./oidc";
 
 const SESSION_PATH = "/console/session";
@@ -11,10 +11,12 @@ export const BROWSERS_PATH = "/console/browsers";
 const SESSION_PREFIX = "keelson-session.";
 const CODE = /keelson-code\.[\w.-]+/;
 const CODE_ATTEMPTS = 30;
+/** CONSOLE_REMEMBER_MINUTES of the server. */
+const OFFER_MS = 15 * 60_000;
 
 const ECDSA = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 
-/** Until when this login could be remembered; "" if it cannot, or the user has declined. */
+/** "UNTIL ENDS_MS": how long this login could be remembered, and when the offer ends. Or "". */
 export const rememberOffer = tabStore("keelson.offer");
 
 token.subscribe(() => rememberOffer.set(""));
@@ -25,10 +27,11 @@ interface Session {
 }
 
 export async function userName(bearer = token.value): Promise<string> {
-  const review = await requestJson<{ status: { userInfo: { username: string } } }>(
-    "/apis/authentication.k8s.io/v1/selfsubjectreviews",
-    { method: "POST", bearer, body: {} },
-  );
+  const review = await requestJson<{ status: { userInfo: { username: string } } }>(IDENTITY_PATH, {
+    method: "POST",
+    bearer,
+    body: {},
+  });
   return review.status.userInfo.username;
 }
 
@@ -77,7 +80,7 @@ async function redeem(code: string): Promise<Session> {
 async function logInByCode(code: string, namespaceHint?: string | null): Promise<void> {
   const session = await redeem(code);
   await logIn(session.token, namespaceHint);
-  rememberOffer.set(session.rememberUntil ?? "");
+  rememberOffer.set(session.rememberUntil ? `${session.rememberUntil} ${Date.now() + OFFER_MS}` : "");
 }
 
 /** With a token, or with any text that has a login code in it. */
@@ -112,13 +115,14 @@ export async function logInByRedirect(): Promise<void> {
 
 /** Registering ends the session, and the login page then must wait for the key. */
 let registering: Promise<unknown> = Promise.resolve();
+/** The ID that this browser had before. Revoking it takes the next session. */
+let replaced: string | undefined;
 
-/** For its user. One that it was remembered for before is revoked, if this one may do that. */
+/** For its user. A failure leaves the former key as it is. */
 export function rememberBrowser(): Promise<void> {
   const done = (async () => {
     const former = await loadKey();
-    if (former) await revokeBrowser(former.id).catch(() => undefined); // without its key, it opens nothing
-    await storeKey(); // fails if the browser allows no storage
+    await storeKey(former); // fails if the browser allows no storage
     const { privateKey, publicKey } = await crypto.subtle.generateKey(ECDSA, false, ["sign"]);
     const query = { key: base64url(await crypto.subtle.exportKey("raw", publicKey)) };
     const { id, secret } = await requestJson<{ id: string; secret: string }>(BROWSERS_PATH, {
@@ -126,6 +130,7 @@ export function rememberBrowser(): Promise<void> {
       query,
     });
     await storeKey({ id, secret, key: privateKey });
+    replaced = former?.id;
     token.set("");
   })();
   registering = done.catch(() => undefined);
@@ -152,6 +157,9 @@ export async function logInByKey(): Promise<void> {
     const namespace = selectedNamespace.value;
     await logIn(session.token, namespace);
     if (namespace) selectedNamespace.set(namespace);
+    // It may be another user's. Without its key, it opens nothing.
+    if (replaced) await revokeBrowser(replaced).catch(() => undefined);
+    replaced = undefined;
   } catch (thrown) {
     if (toApiError(thrown).code !== 401) throw thrown;
     // The key stays, because a server that is behind or cannot reach the issuer refuses it too.

@@ -2,16 +2,21 @@
 import { requestJson, toApiError } from "./client";
 import { useLoad } from "./hooks";
 import * as api from "./resources";
+import { right, useRights } from "./rights";
 import type { Ingress } from "./types";
 
 /** Of those that the user may read. Only their metadata is requested. */
 export function useMissingSecrets(ingresses: Ingress[]): string[] {
   const accept = "application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io";
+  const may = useRights();
   const keys = [
     ...new Set(
       ingresses.flatMap(({ metadata, spec }) =>
         (spec.tls ?? []).flatMap(({ secretName = "" }) =>
-          /^\w[\w.-]*$/.test(secretName) ? `${metadata.namespace}/${secretName}` : [],
+          /^\w[\w.-]*$/.test(secretName) &&
+          may([right("get", api.secrets, { namespace: metadata.namespace })])
+            ? `${metadata.namespace}/${secretName}`
+            : [],
         ),
       ),
     ),

@@ -1,17 +1,30 @@
 // Labelled inputs of forms.
 import type { InputHTMLAttributes, VNode } from "preact";
 
-type TextProps = { label: string; value: string; secret?: boolean; onChange(value: string): void } & Pick<
-  InputHTMLAttributes,
-  "required" | "placeholder" | "pattern"
->;
+/** What a value must match, and what the user is told if it does not. */
+export type Format = [pattern: string, rule: string];
 
-export function TextField({ label, secret, onChange, ...rest }: TextProps): VNode {
+export const NAME_FORMAT: Format = [
+  "[a-z0-9]([a-z0-9\\-]{0,61}[a-z0-9])?",
+  "Use up to 63 lower-case letters, digits and hyphens, with no hyphen at either end.",
+];
+
+interface TextProps extends Pick<InputHTMLAttributes, "required" | "placeholder"> {
+  label: string;
+  value: string;
+  secret?: boolean;
+  format?: Format;
+  onChange(value: string): void;
+}
+
+export function TextField({ label, secret, format, onChange, ...rest }: TextProps): VNode {
   return (
     <label class="field">
       {label}
       <input
         {...rest}
+        pattern={format?.[0]}
+        ref={(input) => input?.setCustomValidity(format && input.validity.patternMismatch ? format[1] : "")}
         {...(secret ? { type: "password" } : { type: "text" })}
         autocapitalize="off"
         autocomplete="off"

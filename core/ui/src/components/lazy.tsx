@@ -1,5 +1,5 @@
-// Components that are downloaded on first use. Each imports the shell, so that the bundler
-// puts all shared code into one file instead of one for each combination of users.
+// Components that are downloaded on first use. Each imports views/pages.ts, which imports the shell, so
+// that the bundler puts shared code into those two files instead of one for each combination of users.
 import type { FunctionComponent } from "preact";
 import { useLoad } from "../api/hooks";
 import { Notice, Placeholder } from "./basics";
@@ -7,9 +7,11 @@ import { Notice, Placeholder } from "./basics";
 export function lazy<P extends object>(
   load: () => Promise<{ default: FunctionComponent<P> }>,
 ): FunctionComponent<P> {
+  let Loaded: FunctionComponent<P> | undefined;
   return function Lazy(props) {
     const module = useLoad("", load);
-    if (module.data) return <module.data.default {...props} />;
+    Loaded ??= module.data?.default;
+    if (Loaded) return <Loaded {...props} />;
     if (module.loading) return <Placeholder source={module} />;
     return (
       <Notice severity="error">
@@ -17,4 +19,13 @@ export function lazy<P extends object>(
       </Notice>
     );
   };
+}
+
+type Pages = typeof import("../views/pages");
+
+export function lazyPage<Name extends keyof Pages>(name: Name): Pages[Name] {
+  const load = async (): Promise<{ default: FunctionComponent }> => ({
+    default: (await import("../views/pages"))[name] as FunctionComponent,
+  });
+  return lazy(load) as Pages[Name];
 }

@@ -24,6 +24,7 @@ const RULES: [pattern: RegExp, text: string, place?: string][] = [
   [/^Node NotReady/, "See its events", "details"],
   [/^Node (Host feature|Pod network)/, "See its conditions", "details"],
   [/^Member |^Node Not a member/, "See the nodes", "#/nodes"],
+  [/^NodeConfiguration Configuration change/, "See its progress", "details"],
   [/^NodeConfiguration /, "Edit it", "yaml"],
   [/^KeyRotation /, "See the rotations", "details"],
   [/^ClientCertificate /, "keelson access renew"],

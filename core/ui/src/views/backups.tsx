@@ -1,5 +1,5 @@
 // Backups and their files: take, schedule and download.
-import "./shell"; // see components/lazy.tsx
+
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { VolumeSettings } from "../actions/backup-volumes";
@@ -13,14 +13,13 @@ import { Allowed, Page, Section, Select } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
 import { download } from "../components/download";
 import { Checkbox, TextField } from "../components/fields";
-import { lazy } from "../components/lazy";
 import { ObjectTable, stateColumn, Table } from "../components/table";
 import { backupState, filesOf, volumeCount } from "../model/backups";
 import { formatBytes, formatTime, join, nameSuffix } from "../model/format";
 import { href, route } from "../router";
+import RestorePage from "./restore";
+import NamespacePage from "./restore-namespace";
 
-const RestorePage = lazy<object>(() => import("./restore"));
-const NamespacePage = lazy<object>(() => import("./restore-namespace"));
 const RESTORE = [right("create", backups, {}, "restore")];
 const SCHEDULES: [string, string][] = [
   ["", "Once, now"],

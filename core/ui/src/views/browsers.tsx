@@ -1,5 +1,4 @@
 // The browsers that can log in without a link.
-import "./shell"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { loadKey } from "../api/browser-key";

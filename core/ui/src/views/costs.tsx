@@ -1,4 +1,3 @@
-import "./shell"; // see components/lazy.tsx
 import type { ComponentChildren, VNode } from "preact";
 import { useState } from "preact/hooks";
 import { withQuery } from "../api/client";

@@ -1,5 +1,5 @@
 // Creates objects from typed, pasted or uploaded YAML.
-import "./shell"; // see components/lazy.tsx
+import "./pages"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import { useRef } from "preact/hooks";
 import { token } from "../api/client";

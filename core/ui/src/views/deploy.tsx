@@ -1,5 +1,4 @@
 // Runs an image: a Deployment, and on request its Service, volume and Ingress.
-import "./shell"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { request, toApiError, warningsOf } from "../api/client";
@@ -7,11 +6,24 @@ import { useTask } from "../api/hooks";
 import * as api from "../api/resources";
 import { right, useRights } from "../api/rights";
 import { Allowed, Failure, Notice, Page, Warnings } from "../components/basics";
-import { TextField } from "../components/fields";
+import { type Format, NAME_FORMAT, TextField } from "../components/fields";
 import { objectHref } from "../router";
 
 const EMPTY = { image: "", name: "", port: "", host: "", path: "", size: "1Gi" };
 type Application = typeof EMPTY;
+
+/** The API accepts any image and a size of 10 bytes, and refuses the rest in terms of objects that the user has not seen. */
+const FORMATS: Record<keyof Application, Format> = {
+  image: ["(?!.*://)\\S+", "Enter only the image's name, such as nginx:1.27, without https:// or a command."],
+  name: NAME_FORMAT,
+  port: ["[1-9]\\d{0,4}", "Enter one port number, such as 8080."],
+  host: [
+    "[a-z0-9.*\\-]+",
+    "Enter only the name in lower case, such as shop.example.com, without http:// or a path.",
+  ],
+  path: ["/.*", "Enter the path in the container, starting with /."],
+  size: ["\\d+(\\.\\d+)?[MGT]i?", "Enter a number and a unit, such as 500Mi or 10Gi."],
+};
 
 /** As nginx for registry.example/library/nginx:1.27. */
 function nameOf(image: string): string {
@@ -82,8 +94,11 @@ function DeployForm({ namespace }: { namespace: string }): VNode {
   const mayCreate = (resource: api.Resource): unknown => may([right("create", resource, { namespace })]);
   const name = typed.name || nameOf(typed.image);
   const page = objectHref({ ...api.deployments, namespace, name });
-  const field = (key: keyof Application): { value: string; onChange(value: string): void } => ({
+  const field = (
+    key: keyof Application,
+  ): { value: string; format: Format; onChange(value: string): void } => ({
     value: typed[key],
+    format: FORMATS[key],
     onChange: (value) => setTyped({ ...typed, [key]: value.trim() }),
   });
   const submit = (event: Event): void => {
@@ -114,12 +129,7 @@ function DeployForm({ namespace }: { namespace: string }): VNode {
       />
       <TextField key="name" label="Name" placeholder={name || "From the image"} {...field("name")} />
       {mayCreate(api.services) && (
-        <TextField
-          key="port"
-          label="Port that it listens on (optional)"
-          pattern="\d{1,5}"
-          {...field("port")}
-        />
+        <TextField key="port" label="Port that it listens on (optional)" {...field("port")} />
       )}
       {typed.port && mayCreate(api.ingresses) && (
         <TextField
@@ -137,7 +147,6 @@ function DeployForm({ namespace }: { namespace: string }): VNode {
           key="path"
           label="Folder to keep on a volume (optional)"
           placeholder="/data"
-          pattern="/.*"
           {...field("path")}
         />
       )}

@@ -1,5 +1,5 @@
 // Any object as YAML: view, edit, review the diff of a dry run, save.
-import "./shell"; // see components/lazy.tsx
+import "./pages"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { type Review, readObject, submit } from "../api/edit";

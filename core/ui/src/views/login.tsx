@@ -1,6 +1,6 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { loginMessage } from "../api/client";
+import { loginMessage, sleep } from "../api/client";
 import { useLoad, useTask } from "../api/hooks";
 import { findProvider, redirectToProvider } from "../api/oidc";
 import { logInByKey, logInByText } from "../api/session";
@@ -12,6 +12,8 @@ export function Login(): VNode | null {
   const [text, setText] = useState("");
   const task = useTask();
   const byKey = useLoad("", logInByKey);
+  // A remembered browser does not see the form, unless the cluster is slow to respond.
+  const patience = useLoad("", () => sleep(1000));
   const providers = useLoad("", findProvider);
   const provider = providers.data;
   const submit = (event: Event): void => {
@@ -19,7 +21,7 @@ export function Login(): VNode | null {
     loginMessage.set("");
     void task.run(() => logInByText(text));
   };
-  if (byKey.loading) return null;
+  if (byKey.loading && patience.loading) return null;
   return (
     <main class="login card stack">
       <span class="brand">

@@ -2,12 +2,11 @@
 import type { FunctionComponent, VNode } from "preact";
 import * as api from "../api/resources";
 import { type Right, right, useRights } from "../api/rights";
-import { lazy } from "../components/lazy";
+import { lazy, lazyPage } from "../components/lazy";
 import { Events } from "./events";
 import { Overview } from "./overview";
-import { Pods } from "./pods";
-import { ResourcePage, Resources } from "./resources";
-import { Workloads } from "./workloads";
+
+export const ResourcePage = lazyPage("ResourcePage");
 
 interface Entry {
   path: string;
@@ -15,12 +14,12 @@ interface Entry {
   view: FunctionComponent<{ namespace: string }>;
   /** Those whose objects belong to this page. The first page that matches counts. */
   kinds?: RegExp;
-  /** The menu has the page only for those with this right. */
-  needs?(namespace: string): Right;
+  /** The menu has the page only for those with one of these rights. */
+  needs?(namespace: string): Right[];
 }
 
-function lists(resource: api.Resource): Entry["needs"] {
-  return (namespace) => right("list", resource, { namespace });
+function lists(...resources: api.Resource[]): Entry["needs"] {
+  return (namespace) => resources.map((resource) => right("list", resource, { namespace }));
 }
 
 function listOf(resource: api.Resource): Entry {
@@ -36,58 +35,61 @@ function listOf(resource: api.Resource): Entry {
 const GROUPS: Record<string, Entry[]> = {
   "": [
     { path: "", title: "Overview", view: Overview },
-    { path: "search", title: "Search", view: lazy(() => import("./search")) },
+    { path: "search", title: "Search", view: lazyPage("Search") },
   ],
   Applications: [
     {
       path: "workloads",
       title: "Workloads",
-      view: Workloads,
+      view: lazyPage("Workloads"),
       kinds: /^(Deployment|(Stateful|Daemon|Replica)Set|(Cron)?Job)$/,
+      needs: lists(api.deployments, api.statefulSets, api.daemonSets, api.jobs, api.cronJobs),
     },
-    { path: "pods", title: "Pods", view: Pods, kinds: /^Pod$/ },
+    { path: "pods", title: "Pods", view: lazyPage("Pods"), kinds: /^Pod$/, needs: lists(api.pods) },
     {
       path: "network",
       title: "Network",
-      view: lazy(() => import("./network")),
+      view: lazyPage("Network"),
       kinds: /^(Ingress|Service)$/,
+      needs: lists(api.services, api.ingresses),
     },
     {
       path: "volumes",
       title: "Volumes",
-      view: lazy(() => import("./volumes")),
+      view: lazyPage("Volumes"),
       kinds: /^PersistentVolume(Claim)?$/,
+      needs: lists(api.claims, api.volumes),
     },
     listOf(api.configMaps),
     listOf(api.secrets),
-    { path: "events", title: "Events", view: Events },
+    { path: "events", title: "Events", view: Events, needs: lists(api.events) },
   ],
   Cluster: [
     {
       path: "nodes",
       title: "Nodes",
-      view: lazy(() => import("./nodes")),
+      view: lazyPage("Nodes"),
       kinds: /^Node$/,
       needs: lists(api.nodes),
     },
     {
       path: "usage",
       title: "Usage",
-      view: lazy<{ namespace: string }>(() => import("./recent-usage")),
+      view: lazyPage("RecentUsage"),
       needs: lists(api.namespaceUsages),
     },
-    { path: "costs", title: "Costs", view: lazy(() => import("./costs")), needs: lists(api.costs) },
+    { path: "costs", title: "Costs", view: lazyPage("Costs"), needs: lists(api.costs) },
     {
       path: "backups",
       title: "Backups",
-      view: lazy(() => import("./backups")),
+      view: lazyPage("Backups"),
       kinds: /^Backup$/,
       needs: lists(api.backups),
     },
     {
       path: "notifications",
       title: "Notifications",
-      view: lazy(() => import("./notifications")),
+      view: lazyPage("Notifications"),
       kinds: /^Notifier$/,
       needs: lists(api.notifiers),
     },
@@ -101,17 +103,17 @@ const GROUPS: Record<string, Entry[]> = {
     {
       path: "upgrade",
       title: "Upgrade",
-      view: lazy(() => import("./upgrade-start")),
+      view: lazyPage("Upgrade"),
       needs: lists(api.upgrades),
     },
   ],
   "Any kind": [
-    { path: "resources", title: "Resources", view: Resources, kinds: /./ },
+    { path: "resources", title: "Resources", view: lazyPage("Resources"), kinds: /./ },
     {
       path: "create",
       title: "Create",
       view: lazy(() => import("./create")),
-      needs: (namespace) => ({ verb: "create", namespace }),
+      needs: (namespace) => [{ verb: "create", namespace }],
     },
   ],
 };
@@ -119,8 +121,8 @@ const GROUPS: Record<string, Entry[]> = {
 /** With those that other pages lead to. */
 export const PAGES: Entry[] = [
   ...Object.values(GROUPS).flat(),
-  { path: "browsers", title: "Remembered browsers", view: lazy(() => import("./browsers")) },
-  { path: "deploy", title: "Deploy an image", view: lazy(() => import("./deploy")) },
+  { path: "browsers", title: "Remembered browsers", view: lazyPage("Browsers") },
+  { path: "deploy", title: "Deploy an image", view: lazyPage("Deploy") },
 ];
 
 export function Menu({ segments, namespace }: { segments: string[]; namespace: string }): VNode {
@@ -130,7 +132,9 @@ export function Menu({ segments, namespace }: { segments: string[]; namespace: s
   return (
     <nav id="pages" aria-label="Pages" class="pages">
       {Object.entries(GROUPS).map(([group, entries]) => {
-        const offered = entries.filter(({ needs }) => !needs || may([needs(namespace)]) !== false);
+        const offered = entries.filter(
+          ({ needs }) => !needs || needs(namespace).some((one) => may([one]) !== false),
+        );
         return (
           offered.length > 0 && (
             <div key={group}>

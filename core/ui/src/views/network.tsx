@@ -1,5 +1,4 @@
 // From Ingress to Service to pod, with the broken link marked.
-import "./shell"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import { DeployLink } from "../actions/deploy";
 import { useWatch } from "../api/hooks";

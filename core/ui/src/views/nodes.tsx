@@ -1,6 +1,8 @@
 // The list of nodes, and one node's details.
-import "./shell"; // see components/lazy.tsx
+
 import type { VNode } from "preact";
+import LoadImage from "../actions/load-image";
+import ShutDownCluster from "../actions/shut-down-cluster";
 import { usePoll, useWatch } from "../api/hooks";
 import type { MachineStatus, NodeMachine, Usage } from "../api/machine-types";
 import * as api from "../api/resources";
@@ -17,8 +19,6 @@ import { UpgradeProgress } from "./upgrade";
 import { UsageGraphs } from "./usage";
 
 const AddNode = lazy(() => import("../actions/add-node"));
-const LoadImage = lazy(() => import("../actions/load-image"));
-const ShutDownCluster = lazy(() => import("../actions/shut-down-cluster"));
 
 /** Finds the object that has a node's name. */
 function lookup<T extends KubeObject>(objects: T[] = []): (node: KubeNode) => T | undefined {

@@ -1,5 +1,4 @@
 // Notifiers: add, test and delete.
-import "./shell"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { Delete } from "../actions/delete";
@@ -64,7 +63,7 @@ function AddForm(): VNode {
       <TextField
         label="URL"
         required
-        pattern="https?://\S+"
+        format={["https?://\\S+", "Enter a URL that starts with https:// or http://."]}
         placeholder={FORMATS.find(([value]) => value === format)?.[2]}
         value={url}
         onChange={setUrl}

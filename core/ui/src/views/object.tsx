@@ -1,6 +1,6 @@
 // The page of one object of any kind. Some kinds add a summary, tabs and actions.
-import "./shell"; // see components/lazy.tsx
-import type { ComponentChildren, FunctionComponent, VNode } from "preact";
+
+import type { FunctionComponent, VNode } from "preact";
 import { useRef } from "preact/hooks";
 import { VolumeSettings } from "../actions/backup-volumes";
 import { BucketSettings } from "../actions/bucket";
@@ -32,7 +32,9 @@ import { NodeLog, PodLog } from "./logs";
 import { IngressSummary, ServiceSummary } from "./network";
 import { NodeHardware, NodeSummary } from "./nodes";
 import { PodSummary } from "./pod";
+import { ObjectUsage as Usage } from "./recent-usage";
 import { ReplicatedVolumeSummary } from "./replicated-volumes";
+import Storage from "./storage";
 import { UsageGraphs } from "./usage";
 import { VolumeJobSummary } from "./volume-job";
 import { VolumeRestoreSummary } from "./volume-restores";
@@ -40,8 +42,6 @@ import { WorkloadLog } from "./workload-log";
 import { CronJobSummary, WorkloadSummary } from "./workloads";
 
 const Editor = lazy(() => import("./editor"));
-const Usage: (subject: Subject) => ComponentChildren = lazy<Subject>(() => import("./recent-usage"));
-const Storage = lazy(() => import("./storage"));
 const Terminal = lazy(() => import("./terminal"));
 /** Long, and for a Secret it has the data. */
 const LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration";

@@ -10,6 +10,7 @@ import type { Metric, Usage } from "../api/machine-types";
 import * as api from "../api/resources";
 import { useMissingSecrets } from "../api/tls-secrets";
 import type { KubeNode } from "../api/types";
+import { useWorkloads } from "../api/workloads";
 import { LoadErrors, Meter, Notice, Page, Section, type Source } from "../components/basics";
 import { stateColumn, Table, timeColumn } from "../components/table";
 import { byApplication, describeObject } from "../model/applications";
@@ -23,7 +24,6 @@ import { useStore } from "../store";
 import { EventTable } from "./events";
 import { UpgradeProgress } from "./upgrade";
 import { UsageGraphs } from "./usage";
-import { useWorkloads } from "./workloads";
 
 function Tile({
   title,

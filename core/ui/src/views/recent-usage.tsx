@@ -1,5 +1,4 @@
 // Graphs of the last day of a pod, a workload, a namespace or all pods.
-import "./shell"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { withQuery } from "../api/client";
@@ -59,7 +58,7 @@ function Graphs({ namespace, subject }: { namespace?: string; subject: string })
 }
 
 /** The pods of a CronJob's Job count for the CronJob. */
-function ObjectUsage({ object }: Subject): VNode {
+export function ObjectUsage({ object }: Subject): VNode {
   const { kind, metadata } = object;
   const owner = kind === "Job" ? controllerOf(object) : undefined;
   const subject = owner ? `${owner.kind}/${owner.name}` : `${kind}/${metadata.name}`;
@@ -71,10 +70,7 @@ function ObjectUsage({ object }: Subject): VNode {
   );
 }
 
-/** The page of the menu, or an object's tab. */
-export default function RecentUsage(props: { namespace: string } | Subject): VNode {
-  if ("object" in props) return <ObjectUsage {...props} />;
-  const { namespace } = props;
+export default function RecentUsage({ namespace }: { namespace: string }): VNode {
   return (
     <Page title="Usage">
       <p class="muted">

@@ -1,18 +1,16 @@
 // Every kind that the API serves, and the list of any of them with the columns of `kubectl get`.
 
 import type { VNode } from "preact";
+import AddData from "../actions/add-data";
 import { useLoad, useWatch } from "../api/hooks";
 import { discover, type Resource } from "../api/resources";
 import { right } from "../api/rights";
 import type { KubeObject } from "../api/types";
 import { Allowed, Notice, ObjectLink, Page, Placeholder, Warnings } from "../components/basics";
 import { Action } from "../components/dialog";
-import { lazy } from "../components/lazy";
 import { type Column, ObjectTable, Table } from "../components/table";
 import { NONE } from "../router";
-
-const AddData = lazy(() => import("../actions/add-data"));
-const ObjectPage = lazy(() => import("./object"));
+import ObjectPage from "./object";
 
 export function Resources(): VNode {
   const discovery = useLoad("", discover);

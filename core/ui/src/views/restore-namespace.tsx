@@ -1,5 +1,4 @@
 // Restores one namespace of a backup, with its data: open the backup, preview, restore.
-import "./shell"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { useTask, useWatch } from "../api/hooks";

@@ -1,5 +1,4 @@
 // Restores a backup in place: check it, review its effects, confirm.
-import "./shell"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { useTask } from "../api/hooks";

@@ -1,5 +1,4 @@
 // Finds objects of any kind. The API cannot search, so this lists the metadata of all kinds once.
-import "./shell"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import { useEffect, useRef } from "preact/hooks";
 import { requestJson, toApiError } from "../api/client";

@@ -1,8 +1,8 @@
 // The configuration keys that can change on a running node, as the API server describes them.
-import "./shell"; // see components/lazy.tsx
+import "./pages"; // see components/lazy.tsx
 import type { ComponentChildren, VNode } from "preact";
 import { useId, useState } from "preact/hooks";
-import { request, requestJson, warningsOf } from "../api/client";
+import { ApiError, request, requestJson, warningsOf } from "../api/client";
 import { useLoad, useTask, useWatch } from "../api/hooks";
 import type { Configuration, NodeMachine, Setting } from "../api/machine-types";
 import { configurations, machines, pathOf } from "../api/resources";
@@ -150,6 +150,14 @@ function Rollout({ of: configuration, nodes }: { of: Configuration; nodes: NodeM
   );
 }
 
+/** The API names the object and its fields, which this page does not show. */
+function inTermsOfKeys(error: ApiError): never {
+  const lines = (error.code === 422 ? (error.details.causes ?? []) : []).map(({ field, message }) =>
+    join(": ", field?.replace(/^spec\.config\./, ""), message),
+  );
+  throw lines.length ? new ApiError(error.code, lines.join("\n")) : error;
+}
+
 interface FormProps {
   keys: Key[];
   /** "" for all nodes. */
@@ -161,9 +169,15 @@ interface FormProps {
 function SettingsForm({ keys, nodeName, nodes, stored }: FormProps): VNode {
   const [filter, setFilter] = useState("");
   const [edits, setEdits] = useState<Record<string, string>>({});
-  /** The API's warnings, once these edits have passed a dry run. */
-  const [checked, setChecked] = useState<string[]>();
+  /** What each edited field had when its editing began. */
+  const [bases, setBases] = useState<Record<string, string>>({});
+  /** The API's warnings, once these edits have passed a dry run on that generation. */
+  const [passed, setPassed] = useState<{ generation?: number; warnings: string[] }>();
+  const generation = stored?.metadata.generation;
+  const checked = passed?.generation === generation ? passed?.warnings : undefined;
   const [applied, setApplied] = useState<string[]>();
+  /** An error is about these edits. */
+  const [sent, setSent] = useState(edits);
   const task = useTask();
   const writable = useRights()([right(stored ? "update" : "create", configurations, stored?.metadata)]);
   const changed = Object.keys(edits);
@@ -171,10 +185,12 @@ function SettingsForm({ keys, nodeName, nodes, stored }: FormProps): VNode {
   const edit = (key: Key, text: string): void => {
     const { [key.key]: _, ...others } = edits;
     setEdits(text === storedText(key) ? others : { ...others, [key.key]: text });
-    setChecked(undefined);
+    if (!(key.key in edits)) setBases({ ...bases, [key.key]: storedText(key) });
+    setPassed(undefined);
     setApplied(undefined);
   };
   const send = async (dryRun?: string): Promise<string[]> => {
+    setSent(edits);
     const spec = {
       ...stored?.spec,
       nodeName: nodeName || undefined,
@@ -187,15 +203,21 @@ function SettingsForm({ keys, nodeName, nodes, stored }: FormProps): VNode {
         method,
         query: { dryRun },
         body: { metadata, spec },
-      }),
+      }).catch(inTermsOfKeys),
     );
   };
   const apply = async (): Promise<void> => {
     setApplied(await send());
     setEdits({});
-    setChecked(undefined);
+    setPassed(undefined);
     scrollTo(0, 0);
   };
+  const overwritten = keys
+    .filter((key) => key.key in edits && ![bases[key.key], edits[key.key]].includes(storedText(key)))
+    .map(
+      (key) =>
+        `Someone else has changed ${key.key} meanwhile. Apply would replace:\n${storedText(key) || "(not set)"}`,
+    );
   const current = Map.groupBy(
     nodes.flatMap(({ status }) => status?.configuration?.effective ?? []),
     ({ key }) => key,
@@ -247,17 +269,19 @@ function SettingsForm({ keys, nodeName, nodes, stored }: FormProps): VNode {
           <p>Changed: {changed.join(", ")}</p>
           {checked && (
             <Notice severity="ok">
-              The dry run passed. Each node in turn tries the change, and reverts it if it fails.
+              The dry run passed. Each node in turn tries the change, and reverts it if it fails. A restart is
+              that of a process, and a reboot that of the machine.
             </Notice>
           )}
+          <Warnings texts={task.busy ? [] : overwritten} />
           <Warnings texts={checked} />
-          <Failure error={task.error} />
+          <Failure error={sent === edits ? task.error : undefined} />
           <div class="controls">
             <button
               type="button"
               class={checked ? undefined : "primary"}
               aria-disabled={task.busy}
-              onClick={() => task.run(async () => setChecked(await send("All")))}
+              onClick={() => task.run(async () => setPassed({ generation, warnings: await send("All") }))}
             >
               Dry run
             </button>

@@ -2,7 +2,7 @@
 import type { VNode } from "preact";
 import { useErrorBoundary, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { outage, useHealthChecks } from "../api/health";
-import { useLoad, useTask, useWatch } from "../api/hooks";
+import { useLoad, useNow, useTask, useWatch } from "../api/hooks";
 import { namespaces } from "../api/resources";
 import { logOut, rememberBrowser, rememberOffer, userName } from "../api/session";
 import { Age, Failure, Notice, Page, Select } from "../components/basics";
@@ -10,8 +10,7 @@ import { Action, Confirm } from "../components/dialog";
 import { drafts, dropDraft } from "../model/drafts";
 import { href, objectHref, route, selectedNamespace } from "../router";
 import { useStore } from "../store";
-import { Menu, PAGES } from "./menu";
-import { ResourcePage } from "./resources";
+import { Menu, PAGES, ResourcePage } from "./menu";
 
 function NamespacePicker(): VNode {
   const selected = useStore(selectedNamespace);
@@ -83,9 +82,10 @@ function OtherDrafts({ segments }: { segments: string[] }): VNode {
 }
 
 function RememberOffer(): VNode | null {
-  const until = useStore(rememberOffer);
+  const [until, endsMs] = useStore(rememberOffer).split(" ");
   const task = useTask();
-  if (!until) return null;
+  useNow();
+  if (!until || Date.now() > Number(endsMs)) return null;
   return (
     <div class="card controls offer">
       <p>Stay logged in on this browser until {until.slice(0, 10)}? Do so only on a device of your own.</p>

@@ -1,5 +1,4 @@
 // A node's disks: what they hold, and what they are used for.
-import "./shell"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import {
   AddDataDisk,
@@ -12,8 +11,8 @@ import {
 import * as disks from "../api/disks";
 import { useWatch } from "../api/hooks";
 import * as api from "../api/resources";
-import { right } from "../api/rights";
-import type { KubeNode } from "../api/types";
+import { right, useRights } from "../api/rights";
+import type { KubeNode, KubeObject } from "../api/types";
 import { Notice, Placeholder, Section } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
 import { type Column, stateColumn, Table } from "../components/table";
@@ -86,8 +85,14 @@ function Disks({ machine }: OnMachine): VNode {
   );
 }
 
+function useConfigurations(): KubeObject[] {
+  const allowed = useRights()([right("list", api.configurations)]);
+  return useWatch(api.configurations, {}, allowed === true).items;
+}
+
 function DataDisks({ machine }: OnMachine): VNode {
-  const { appliance, dataDisks = [] } = machine.status ?? {};
+  const { appliance, dataDisks } = machine.status ?? {};
+  const rows = disks.withRequested(machine, "data_disks", useConfigurations(), dataDisks);
   const actions = (disk: disks.DataDisk): VNode => (
     <>
       {disk.phase === "Refused" && disk.id && disk.wipeCode && (
@@ -129,17 +134,18 @@ function DataDisks({ machine }: OnMachine): VNode {
         )
       }
     >
-      <Table
-        noun="data disks"
-        rows={dataDisks}
-        rowKey={({ name }) => name}
-        columns={mountedColumns(actions)}
-      />
+      <Table noun="data disks" rows={rows} rowKey={({ name }) => name} columns={mountedColumns(actions)} />
     </Section>
   );
 }
 
 function ExistingDisks({ machine }: OnMachine): VNode {
+  const rows = disks.withRequested(
+    machine,
+    "existing_disks",
+    useConfigurations(),
+    machine.status?.existingDisks,
+  );
   const actions = (disk: disks.ExistingDisk): VNode => {
     const { name, phase, writable } = disk;
     const verb = writable ? "Make read-only" : "Make writable";
@@ -177,7 +183,7 @@ function ExistingDisks({ machine }: OnMachine): VNode {
     >
       <Table
         noun="existing disks"
-        rows={machine.status?.existingDisks ?? []}
+        rows={rows}
         rowKey={({ name }) => name}
         columns={mountedColumns(actions, {
           title: "Access",

@@ -1,5 +1,5 @@
 // A terminal in a container. It connects only on request, so that a link cannot run a command.
-import "./shell"; // see components/lazy.tsx
+import "./pages"; // see components/lazy.tsx
 import "../components/adopted-styles";
 import { FitAddon } from "@xterm/addon-fit";
 import { Terminal as Xterm } from "@xterm/xterm";

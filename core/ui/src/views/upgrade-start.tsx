@@ -1,5 +1,4 @@
 // Chooses a release, checks it against the cluster, and starts the upgrade.
-import "./shell"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { useTask, useWatch } from "../api/hooks";

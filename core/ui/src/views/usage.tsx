@@ -7,10 +7,10 @@ import type { Metric, Usage } from "../api/machine-types";
 import { pathOf, type Resource } from "../api/resources";
 import type { Labels } from "../api/types";
 import { Placeholder, Section, Select, Warnings } from "../components/basics";
-import { lazy } from "../components/lazy";
+import { lazyPage } from "../components/lazy";
 import { parseQuantity } from "../model/format";
 
-const Chart = lazy(() => import("../components/chart"));
+const Chart = lazyPage("Chart");
 const METRICS: [Metric, string][] = [
   ["cpuMillicores", "CPU"],
   ["memoryBytes", "Memory"],

@@ -1,5 +1,4 @@
 // PersistentVolumeClaims with their use and their last backup.
-import "./shell"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import { DeployLink } from "../actions/deploy";
 import { usePoll, useWatch } from "../api/hooks";

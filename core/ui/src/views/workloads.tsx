@@ -3,26 +3,15 @@
 import type { ComponentChildren, VNode } from "preact";
 import { DeployLink } from "../actions/deploy";
 import { useWatch } from "../api/hooks";
-import type { Snapshot } from "../api/informer";
 import * as api from "../api/resources";
 import type { Workload } from "../api/types";
+import { useWorkloads } from "../api/workloads";
 import { Age, chips, Facts, Page, Section, type Source, StateText } from "../components/basics";
 import { ObjectTable, stateColumn } from "../components/table";
 import { formatSelector } from "../model/format";
 import { explainWorkloads } from "../model/problems";
 import { controllerOf, replicaCounts, type State } from "../model/state";
 import { PodTable } from "./pods";
-
-/** Without `all`, only Jobs and CronJobs. */
-export function useWorkloads(namespace: string, all = true): Snapshot<Workload>[] {
-  return [
-    useWatch(api.deployments, { namespace }, all),
-    useWatch(api.statefulSets, { namespace }, all),
-    useWatch(api.daemonSets, { namespace }, all),
-    useWatch(api.jobs, { namespace }),
-    useWatch(api.cronJobs, { namespace }),
-  ];
-}
 
 function useStateOf(namespace?: string): (workload: Workload) => State {
   return explainWorkloads(
