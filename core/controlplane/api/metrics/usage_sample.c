@@ -156,6 +156,22 @@ struct str usage_recent_key(struct arena *a, struct str namespace_uid, struct st
     return arena_join(a, (struct str[]){namespace_uid, STR("/"), subject}, 3);
 }
 
+/* The key in the store of a "NAMESPACE:KIND:NAME"; empty for any other kind. */
+static struct str workload_object(struct arena *a, struct str workload)
+{
+    static const char *const prefixes[][2] = {
+        {"Deployment", "/apps/deployments/"}, {"StatefulSet", "/apps/statefulsets/"},
+        {"DaemonSet", "/apps/daemonsets/"},   {"ReplicaSet", "/apps/replicasets/"},
+        {"CronJob", "/batch/cronjobs/"},      {"Job", "/batch/jobs/"}};
+    struct str ns, kind;
+    if (!str_split(&workload, ':', &ns) || !str_split(&workload, ':', &kind))
+        return STR("");
+    for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++)
+        if (str_is(kind, prefixes[i][0]))
+            return arena_join(a, (struct str[]){str_of(prefixes[i][1]), ns, STR("/"), workload}, 4);
+    return STR("");
+}
+
 /* `use` has the pod's CPU and memory. The traffic of a hostNetwork pod is the whole node's. */
 static void add_recent(struct sampling *s, const struct cost_node *n, const struct json *pod,
                        struct str namespace_uid, struct recent_pod use)
@@ -167,7 +183,10 @@ static void add_recent(struct sampling *s, const struct cost_node *n, const stru
     const struct str name = json_path_str(pod, "metadata.name");
     const struct traffic *traffic = map_get(&s->traffic, report_key(s, n->name, ns, name));
     use.namespace_key = usage_recent_key(a, namespace_uid, STR(""));
-    use.workload_key = usage_recent_key(a, namespace_uid, costs_workload_of(scan, pod, ns));
+    const struct str workload = costs_workload_of(scan, pod, ns);
+    use.workload_key = usage_recent_key(a, namespace_uid, workload);
+    use.namespace_object = arena_join(a, (struct str[]){STR("/core/namespaces/"), ns}, 2);
+    use.workload_object = workload_object(a, workload);
     use.key = usage_recent_key(a, namespace_uid,
                                arena_join(a, (struct str[]){ns, STR(":Pod:"), name}, 3));
     use.uid = json_path_str(pod, "metadata.uid");
@@ -287,6 +306,11 @@ static void add_costs(struct sampling *s, const struct cost_view *view, enum usa
     }
 }
 
+static bool is_stored(void *snapshot, struct str key)
+{
+    return store_snapshot_get(snapshot, key) != NULL;
+}
+
 static void write_rows(struct object_scan *scan)
 {
     struct sampling *s = (struct sampling *)scan;
@@ -306,7 +330,7 @@ static void write_rows(struct object_scan *scan)
     }
     s->sample->excess_rows = usage_rows_write(&s->sample->rows, &table);
     usage_table_done(&table);
-    usage_recent_end(s->recent);
+    usage_recent_end(s->recent, is_stored, scan->snapshot);
     object_scan_then(scan, end);
 }
 

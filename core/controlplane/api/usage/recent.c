@@ -8,6 +8,7 @@
 #include "lib/port/crypto.h"
 
 enum value { CPU, MEMORY, RECEIVED, SENT, RESTARTS, VALUES };
+enum { OBJECT_KEY_BYTES = 352 }; /* a resource, a namespace and a name */
 enum { MINUTES = 60, QUARTERS = 96, QUARTER_S = 15 * 60 };
 
 static const char *const value_names[VALUES] = {[CPU] = "cpuMillicores",
@@ -33,9 +34,9 @@ struct counters {
 
 struct series {
     struct point points[MINUTES + QUARTERS];
-    int64_t recorded_s; /* the time of the newest point */
-    bool of_pod;
-    struct counters counters; /* of a pod, as of the last round that has ended */
+    int64_t recorded_s;            /* the time of the newest point */
+    char object[OBJECT_KEY_BYTES]; /* empty: the series ends with its last pod */
+    struct counters counters;      /* of a pod, as of the last round that has ended */
 
     uint64_t round; /* the last one with a pod. The rest is of that round. */
     bool measured;
@@ -138,6 +139,12 @@ static void add_values(struct series *s, const double values[VALUES])
         s->sums[i] += values[i];
 }
 
+static void set_object(struct series *s, struct str key)
+{
+    if (s && !str_copy(s->object, sizeof s->object, key))
+        s->object[0] = 0;
+}
+
 int usage_recent_add(struct usage_recent *h, const struct recent_pod *pod)
 {
     struct series *namespace = NULL, *workload = NULL, *own = NULL;
@@ -147,8 +154,8 @@ int usage_recent_add(struct usage_recent *h, const struct recent_pod *pod)
         rc = take(h, pod->workload_key, namespace, &workload);
     if (rc == 0 && namespace)
         rc = take(h, pod->key, namespace, &own);
-    if (own)
-        own->of_pod = true;
+    set_object(namespace, pod->namespace_object);
+    set_object(workload, pod->workload_object);
     if (rc < 0 || !pod->measured)
         return rc;
     if (own)
@@ -182,7 +189,8 @@ static void record(struct series *s, int64_t time_s)
     s->counters = s->next_counters;
 }
 
-void usage_recent_end(struct usage_recent *h)
+void usage_recent_end(struct usage_recent *h, bool (*exists)(void *ctx, struct str object),
+                      void *ctx)
 {
     struct map_iter it;
     struct str key;
@@ -194,8 +202,8 @@ void usage_recent_end(struct usage_recent *h)
         if (s->round == h->round) {
             if (s->measured && h->time_s >= 0)
                 record(s, h->time_s);
-        } else if (s->of_pod || h->time_s - s->recorded_s >= USAGE_DAY_S ||
-                   ++idle > RECENT_IDLE_SERIES_MAX) {
+        } else if (!s->object[0] || h->time_s - s->recorded_s >= USAGE_DAY_S ||
+                   !exists(ctx, str_of(s->object)) || ++idle > RECENT_IDLE_SERIES_MAX) {
             mem_free(map_remove(&h->series, key));
         }
     }

@@ -4,7 +4,8 @@
  *
  * Each sample of the cluster is one round: usage_recent_begin, usage_recent_add for each pod that
  * is scheduled and not finished, and usage_recent_end. A pod's series ends with the pod. Others
- * stay for a day without pods, as between the runs of a CronJob, while there is room.
+ * stay for a day without pods, as between the runs of a CronJob, while their object exists and
+ * there is room.
  */
 #ifndef API_USAGE_RECENT_H
 #define API_USAGE_RECENT_H
@@ -27,7 +28,8 @@ struct usage_recent { /* all zero is empty */
 };
 
 struct recent_pod {
-    struct str namespace_key, workload_key, key; /* of its series; the last two may be equal */
+    struct str namespace_key, workload_key, key;  /* of its series; the last two may be equal */
+    struct str namespace_object, workload_object; /* their keys in the store; empty: unknown */
     struct str uid;
     int64_t created_s;
     bool measured;    /* its node has reported; else only the keys count */
@@ -41,7 +43,8 @@ void usage_recent_done(struct usage_recent *h);
 void usage_recent_begin(struct usage_recent *h, int64_t time_s);
 /* What is beyond a limit gets no series. -E_NOMEM. */
 int usage_recent_add(struct usage_recent *h, const struct recent_pod *pod) MUST_CHECK;
-void usage_recent_end(struct usage_recent *h);
+void usage_recent_end(struct usage_recent *h, bool (*exists)(void *ctx, struct str object),
+                      void *ctx);
 
 /* A UsageHistory of the last hour or day; NULL if there is no such series. */
 struct json *usage_recent_history(const struct usage_recent *h, struct arena *a, struct str key,

@@ -386,14 +386,40 @@ static const char *tail(const char *query, const char *series, uint32_t count)
 #define WEB      "/api/v1/namespaces/shop/pods/web"
 #define WEB_HOUR "subject=Pod/web&window=1h"
 
-static void a_pod_and_its_workload_have_a_day_in_memory(void **state)
+#define STATEFUL_SETS "/apis/apps/v1/namespaces/shop/statefulsets"
+
+static void give_the_pod_a_workload(void)
 {
-    (void)state;
+    expect(ask(f, "POST", STATEFUL_SETS,
+               "{\"metadata\":{\"name\":\"db\"},\"spec\":{\"selector\":{\"matchLabels\":{\"a\":"
+               "\"b\"}},"
+               "\"template\":{\"metadata\":{\"labels\":{\"a\":\"b\"}},\"spec\":{\"containers\":"
+               "[{\"name\":\"c\",\"image\":\"i\"}]}}}}"),
+           201);
     expect(ask(f, "PATCH", WEB,
                "{\"metadata\":{\"ownerReferences\":[{\"apiVersion\":\"apps/v1\",\"kind\":"
                "\"StatefulSet\",\"name\":\"db\",\"uid\":\"1\",\"controller\":true}]}}"),
            200);
     pass_minutes(1);
+}
+
+static void a_deleted_workload_leaves_no_series(void **state)
+{
+    (void)state;
+    give_the_pod_a_workload();
+    expect(ask(f, "DELETE", WEB "?gracePeriodSeconds=0", NULL), 200);
+    pass_minutes(1);
+    assert_string_equal(tail("subject=StatefulSet/db&window=1h", "memoryBytes", 2), " 1024 -1");
+    assert_string_equal(tail("subject=Namespace&window=1h", "memoryBytes", 2), " 1024 -1");
+    expect(ask(f, "DELETE", STATEFUL_SETS "/db", NULL), 200);
+    pass_minutes(1);
+    assert_string_equal(tail("subject=StatefulSet/db&window=1h", "memoryBytes", 1), "");
+}
+
+static void a_pod_and_its_workload_have_a_day_in_memory(void **state)
+{
+    (void)state;
+    give_the_pod_a_workload();
     expect(ask(f, "PATCH", WEB "/status",
                "{\"status\":{\"containerStatuses\":[{\"name\":\"c\",\"restartCount\":2}]}}"),
            200);
@@ -423,12 +449,20 @@ static void a_pod_and_its_workload_have_a_day_in_memory(void **state)
     get(API "/nodeusages/n1?subject=Namespace&window=1h", 400);
 }
 
+static bool always_exists(void *ctx, struct str object)
+{
+    (void)ctx;
+    (void)object;
+    return true;
+}
+
 static void add_many(struct usage_recent *h, const char *namespace, int count)
 {
     for (int i = 0; i < count; i++) {
         const struct recent_pod pod = {.namespace_key = str_of(namespace),
                                        .workload_key = str_of(TEXT("%s/w%d", namespace, i)),
                                        .key = str_of(TEXT("%s/p%d", namespace, i)),
+                                       .workload_object = STR("object"),
                                        .measured = true};
         assert_int_equal(usage_recent_add(h, &pod), 0);
     }
@@ -443,10 +477,10 @@ static void the_series_in_memory_are_bounded(void **state)
     assert_int_equal(h.series.count, 1 + RECENT_SERIES_PER_NAMESPACE);
     for (int i = 0; i < 4; i++)
         add_many(&h, TEXT("n%d", i), RECENT_SERIES_PER_NAMESPACE / 2);
-    usage_recent_end(&h);
+    usage_recent_end(&h, always_exists, NULL);
     assert_true(h.limited && h.series.count == RECENT_SERIES_MAX);
     usage_recent_begin(&h, 1800000060);
-    usage_recent_end(&h);
+    usage_recent_end(&h, always_exists, NULL);
     assert_true(!h.limited && h.series.count == RECENT_IDLE_SERIES_MAX);
     usage_recent_done(&h);
 }
@@ -465,7 +499,7 @@ static void a_long_name_takes_no_more_memory(void **state)
     (void)state;
     usage_recent_begin(&h, 1800000000);
     assert_int_equal(usage_recent_add(&h, &pod), 0);
-    usage_recent_end(&h);
+    usage_recent_end(&h, always_exists, NULL);
     for (map_iter_init(&h.series, &it); map_iter_next(&h.series, &it, &key, &value);)
         assert_true(key.n <= 64);
     assert_non_null(usage_recent_history(&h, &f->arena, pod.workload_key, false, 1800000000));
@@ -525,6 +559,7 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(a_pod_and_its_workload_have_a_day_in_memory, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(a_deleted_workload_leaves_no_series, setup, teardown),
         cmocka_unit_test_setup_teardown(the_series_in_memory_are_bounded, setup, teardown),
         cmocka_unit_test_setup_teardown(a_long_name_takes_no_more_memory, setup, teardown),
         cmocka_unit_test_setup_teardown(a_report_without_traffic_does_not_reset_the_counters, setup,
