@@ -37,12 +37,12 @@ class Machine(Pc):
     def on_laptop(self, script: str) -> str:
         return self.node.run("laptop", script)
 
-    def request(self, port: int) -> str:
-        return self.on_laptop(f"printf 'GET / HTTP/1.0\\r\\n\\r\\n' | busybox nc -w 5 {self.shell.env['NODE_IP']} {port} || echo failed")
+    def request(self) -> str:
+        return self.on_laptop(f"timeout 10 busybox wget -qO- http://{self.shell.env['NODE_IP']}/ 2>/dev/null || echo failed")
 
     def check_access(self) -> None:
         self.on_laptop(f"busybox nc -w 5 {self.shell.env['NODE_IP']} 6443 -e true")
-        assert "Hello from web" in self.request(80)
+        assert "Hello from web" in self.request()
 
 
 def the_laptop_reaches_the_api_and_an_ingress(m: Machine) -> None:
@@ -68,7 +68,7 @@ def the_laptop_reaches_the_api_and_an_ingress(m: Machine) -> None:
 
 def the_tunnel_ends_with_its_pod(m: Machine) -> None:
     m.shell.script("kubectl delete -n kube-system daemonset/vpn --cascade=foreground")
-    same(m.request(80), "failed\n")
+    same(m.request(), "failed\n")
     m.shell.run(PAGE, "2. Start the node's end")
     retry(m.check_access, 300)
 
