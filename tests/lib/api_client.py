@@ -91,6 +91,9 @@ class Api:
                 closed.register(connection.sock, select.POLLIN)
                 if credentials == kubeconfig and time.monotonic() - used < MAX_IDLE_SECONDS and not closed.poll(0):
                     connection.sock.settimeout(timeout)
+                    # Python leaves another connection's reset in the thread's OpenSSL error queue, and would report it for
+                    # this one. Creating a TLS object clears that queue.
+                    self._contexts[kubeconfig].wrap_bio(ssl.MemoryBIO(), ssl.MemoryBIO(), server_hostname="unused")
                     return connection
                 connection.close()
         if kubeconfig not in self._contexts:
