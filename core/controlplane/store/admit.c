@@ -144,7 +144,7 @@ static int disk_check(struct store *s, const struct change *c)
         return 0;
     if (loop_now_ms(s->o.loop) - s->asked_space_ms >= ASK_SPACE_MS) {
         s->asked_space_ms = loop_now_ms(s->o.loop);
-        s->ask_space = true;
+        s->empty_job_due = true;
         replica_flush_soon(s);
     }
     return -E_NO_SPACE;

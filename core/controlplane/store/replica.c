@@ -20,6 +20,7 @@ enum {
     JOB_BYTES = 4 * 1024 * 1024, /* of entries in one frame, unless the first is larger */
     FULL_DISK_JOB_BYTES = 1024 * 1024, /* a frame that does not fit leaves the rest of a segment unused */
     FORMAT_RETRY_MS = 60 * 1000, /* after a failed snapshot */
+    MARK_AFTER_MS = 15 * 1000, /* without a frame; longer than a node takes to renew its Lease */
     /* Applied entries kept in memory for replicas that lag. */
     KEEP_BYTES = 4 * 1024 * 1024,
     KEEP_ENTRIES = 8192,
@@ -231,6 +232,7 @@ void replica_job_done(struct store *s)
     if (job->count) {
         s->durable_index = job->entries[job->count - 1]->index;
         s->durable_term = job->entries[job->count - 1]->term;
+        loop_timer_set(s->o.loop, &s->mark_timer, MARK_AFTER_MS);
     }
     for (size_t i = 0; i < job->count; i++)
         raft_entry_unref(job->entries[i]);
@@ -268,9 +270,9 @@ static void flush(struct store *s)
 {
     if (s->job_runs || s->failed || s->closing)
         return;
-    if (!replica_job_fill(s) && !s->ask_space)
+    if (!replica_job_fill(s) && !s->empty_job_due)
         return;
-    s->ask_space = false;
+    s->empty_job_due = false;
     s->job_runs = true;
     s->disk_progress_ms = loop_now_ms(s->o.loop);
     worker_submit(&s->worker);
@@ -279,6 +281,13 @@ static void flush(struct store *s)
 void replica_flush_soon(struct store *s)
 {
     loop_defer(s->o.loop, &s->flush);
+}
+
+void replica_on_quiet(void *ctx)
+{
+    struct store *s = ctx;
+    s->empty_job_due = true;
+    replica_flush_soon(s);
 }
 
 /* ---- applying ---- */

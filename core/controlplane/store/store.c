@@ -69,6 +69,7 @@ int store_open(const struct store_options *o, struct store **ret_store, struct e
     loop_timer_init(&s->watch_timer, on_watch_timer, s);
     loop_timer_init(&s->retry, replica_on_retry, s);
     loop_timer_init(&s->tick, replica_on_tick, s);
+    loop_timer_init(&s->mark_timer, replica_on_quiet, s);
     s->raft.id = o->order.id;
     int rc = o->order.ops ? 0 : replica_open(s, err);
     if (rc) {
@@ -93,6 +94,7 @@ void store_close(struct store *s)
     loop_timer_cancel(s->o.loop, &s->watch_timer);
     loop_timer_cancel(s->o.loop, &s->retry);
     loop_timer_cancel(s->o.loop, &s->tick);
+    loop_timer_cancel(s->o.loop, &s->mark_timer);
     if (s->change_ready)
         s->change_ready(s->change_ctx, -E_CLOSED);
     if (s->seal_done)

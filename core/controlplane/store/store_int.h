@@ -136,7 +136,7 @@ struct store {
     struct worker_room room;
     bool full_told;                           /* the log says that the disk is full */
     int64_t full_since_ms, transfer_after_ms; /* of a leader with a full disk */
-    bool ask_space;
+    bool empty_job_due; /* it reports the free space, and marks the log */
     int64_t asked_space_ms;
     uint64_t excess_bytes, excess_next_term; /* usage between the quota and its reserve: admit.c */
     struct outgoing *outbox; /* in order */
@@ -191,7 +191,7 @@ struct store {
     struct loop_fd fd;
     struct loop_task flush;  /* gives the queue to the worker at the end of the turn */
     struct loop_task watch_task;
-    struct loop_timer watch_timer, retry, tick;
+    struct loop_timer watch_timer, retry, tick, mark_timer;
 };
 
 /* ---- apply.c ---- */
@@ -257,6 +257,7 @@ void replica_flush_soon(struct store *s);
 void replica_on_flush(void *ctx);
 void replica_on_fd(void *ctx, unsigned events);
 void replica_on_retry(void *ctx);
+void replica_on_quiet(void *ctx);
 void replica_on_tick(void *ctx);
 bool replica_alone(const struct store *s); /* the only voter, without peers: nothing to time */
 void replica_send(struct store *s, uint64_t to, const struct peer_msg *m, struct str rest);

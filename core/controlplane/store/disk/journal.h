@@ -14,7 +14,8 @@
  *
  * A payload is entries: u8 kind, 3 zero, u32 size, u64 index, u64 term, bytes, padded to 8. An
  * empty payload is a mark: written after a frame is durable, it proves that; the next frame takes
- * its place and its sequence.
+ * its place and its sequence. A mark costs a page, like a frame, so a store writes one only when its
+ * log has been quiet for a while, and when it closes.
  *
  * Invariants
  *  1. A frame is written only after the one before it is durable. So only the last frame can be

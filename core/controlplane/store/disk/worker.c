@@ -2,6 +2,7 @@
 #include "controlplane/store/disk/worker.h"
 
 #include "lib/base/assert.h"
+#include "lib/base/log.h"
 #include "lib/base/thread.h"
 #include "lib/port/fd.h"
 #include "controlplane/store/disk/journal_int.h"
@@ -15,6 +16,8 @@ int worker_perform(struct worker *w, const struct worker_job *job, struct err *e
         rc = hard_save(w->disk, &w->hard, job->hard, job->others, job->removed, err);
     if (!rc && job->count)
         rc = journal_append(&w->journal, job->entries, job->count, err);
+    if (!job->save_hard && !job->count)
+        rc = journal_mark(&w->journal, err);
     return rc;
 }
 
@@ -32,7 +35,7 @@ struct worker_room worker_room(const struct worker *w)
     return room;
 }
 
-/* With the lock held. */
+/* With the lock held. It is released meanwhile, or the caller would wake only to wait for it. */
 static void tell(struct worker *w)
 {
     uint64_t free_bytes = 0;
@@ -49,8 +52,10 @@ static void tell(struct worker *w)
     w->report.syncs = w->journal.syncs;
     if (w->fds[1] >= 0) {
         char byte = 0;
+        pthread_mutex_unlock(&w->lock);
         /* A full pipe is readable, which is all that matters. */
         fd_write(w->fds[1], &byte, 1);
+        pthread_mutex_lock(&w->lock);
     }
 }
 
@@ -83,21 +88,6 @@ static void run_job(struct worker *w)
     w->job_waits = false;
     w->report.job_done = !w->report.job_again;
     tell(w);
-}
-
-/* While nothing waits: what is durable is marked as such. */
-static void mark(struct worker *w)
-{
-    struct err err = {0};
-    if (w->failed || w->job_waits || w->stop)
-        return;
-    pthread_mutex_unlock(&w->lock);
-    int rc = journal_mark(&w->journal, &err);
-    pthread_mutex_lock(&w->lock);
-    if (rc) {
-        fail(w, rc, &err);
-        tell(w);
-    }
 }
 
 static int snapshot_go_on(struct worker *w, struct err *err)
@@ -179,10 +169,8 @@ static void *thread_main(void *arg)
             continue;
         }
         const uint64_t written = w->journal.written;
-        if (w->job_waits) {
+        if (w->job_waits)
             run_job(w);
-            mark(w);
-        }
         if (snapshot && !w->stop)
             run_snapshot(w, w->journal.written - written);
         if (reserve && !w->stop && !w->failed)
@@ -231,6 +219,9 @@ void worker_stop(struct worker *w)
         pthread_mutex_destroy(&w->lock);
         pthread_cond_destroy(&w->wake);
         w->started = false;
+        struct err err;
+        if (!w->failed && journal_mark(&w->journal, &err) < 0)
+            log_debug("%s", err.text); /* nothing that was promised depends on it */
     }
     snapfile_abort(&w->snapshot);
     seal_free(w->seal_next);
@@ -250,8 +241,8 @@ void worker_submit(struct worker *w)
     pthread_mutex_lock(&w->lock);
     ASSERT(!w->job_waits);
     w->job_waits = true;
-    pthread_cond_signal(&w->wake);
     pthread_mutex_unlock(&w->lock);
+    pthread_cond_signal(&w->wake); /* after unlocking, or the thread would wake only to wait */
 }
 
 void worker_snapshot(struct worker *w, const struct snapfile_meta *meta,
@@ -291,10 +282,8 @@ bool worker_turn(struct worker *w)
     if (seal)
         run_seal(w);
     const uint64_t written = w->journal.written;
-    if (job) {
+    if (job)
         run_job(w);
-        mark(w);
-    }
     if (snapshot)
         run_snapshot(w, w->journal.written - written);
     while (w->reserve_due && !w->failed)

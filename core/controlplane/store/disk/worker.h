@@ -15,6 +15,7 @@
 #include "controlplane/store/disk/reserve.h"
 #include "controlplane/store/disk/snapfile.h"
 
+/* One with neither hard state nor entries marks the log (journal_mark), as worker_stop does. */
 struct worker_job {
     bool save_hard;
     struct raft_hard hard;

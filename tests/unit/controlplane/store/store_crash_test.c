@@ -415,6 +415,71 @@ static void a_missing_file_is_refused(void **state)
     }
 }
 
+static uint64_t writes;
+static struct disk_ops plain_ops;
+
+static int counted_write(void *ctx, struct disk_file *f, uint64_t at, const void *p, size_t n)
+{
+    writes++;
+    return plain_ops.write(ctx, f, at, p, n);
+}
+
+static void put_and_wait(struct sim_node *node, const char *value, int64_t seconds)
+{
+    assert_int_equal(node_put(node, "/lease", value), 0);
+    sim_clock.passed_ns += seconds * 1000 * 1000 * 1000;
+    node_settle(node);
+}
+
+/* Each write after the sync would dirty a page that the kernel writes once more. */
+static void a_commit_every_ten_seconds_is_one_write(void **state)
+{
+    (void)state;
+    struct script s;
+    script_init(&s, 1);
+    struct disk disk = sim_disk_port(s.disk);
+    struct disk_ops ops = plain_ops = *disk.ops;
+    ops.write = counted_write;
+    assert_int_equal(node_open(&s.node, (struct disk){&ops, disk.ctx}), 0);
+    put_and_wait(&s.node, "first", 10);
+    writes = 0;
+    for (int i = 0; i < 10; i++)
+        put_and_wait(&s.node, "renewed", 10);
+    assert_int_equal(writes, 10);
+    put_and_wait(&s.node, "last", 20);
+    sim_clock.passed_ns += 100ll * 1000 * 1000 * 1000;
+    node_settle(&s.node);
+    assert_int_equal(writes, 12); /* a quiet log is marked once */
+    node_close(&s.node);
+    script_done(&s);
+}
+
+static void damage_last_frame(struct sim_disk *disk)
+{
+    size_t file = 0, size;
+    while (strncmp(sim_disk_file_name(disk, file), "log-", 4) != 0)
+        file++;
+    char *bytes = sim_disk_file_bytes(disk, file, &size);
+    while (!bytes[size - 1])
+        size--;
+    bytes[size - VALUE_PAD / 2] ^= 1; /* before a mark, if there is one */
+}
+
+static void damage_to_the_last_frame_of_a_quiet_log_is_refused(void **state)
+{
+    (void)state;
+    struct script s;
+    script_init(&s, 1);
+    assert_int_equal(node_open(&s.node, sim_disk_port(s.disk)), 0);
+    put_and_wait(&s.node, "a value that is long enough for the damage to be in its own frame", 20);
+    sim_disk_die_at(s.disk, 1); /* closing writes nothing */
+    node_close(&s.node);
+    sim_disk_revive(s.disk);
+    damage_last_frame(s.disk);
+    assert_int_equal(node_open(&s.node, sim_disk_port(s.disk)), -E_CORRUPT);
+    script_done(&s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -427,6 +492,8 @@ int main(void)
         cmocka_unit_test(a_lost_write_is_never_taken_for_data),
         cmocka_unit_test(each_flipped_byte_is_refused_or_harmless),
         cmocka_unit_test(a_missing_file_is_refused),
+        cmocka_unit_test(a_commit_every_ten_seconds_is_one_write),
+        cmocka_unit_test(damage_to_the_last_frame_of_a_quiet_log_is_refused),
     };
     int failed = cmocka_run_group_tests(tests, NULL, NULL);
     sealed = true;
