@@ -222,13 +222,11 @@ static struct str text_of(const struct kind_field *f, const struct json *object,
     return text.n || !f->absent ? text : str_of(f->absent);
 }
 
-static struct str keep(char **at, struct str s)
+static uint32_t append_text(char *texts, uint32_t end, struct str s)
 {
-    struct str kept = str_make(*at, s.n);
     if (s.n)
-        memcpy(*at, s.p, s.n);
-    *at += s.n;
-    return kept;
+        memcpy(texts + end, s.p, s.n);
+    return end + (uint32_t)s.n;
 }
 
 struct companion *companion_new(const struct kind *kind, const struct json *object)
@@ -236,22 +234,22 @@ struct companion *companion_new(const struct kind *kind, const struct json *obje
     char number[24];
     const struct json *labels = json_path(object, "metadata.labels");
     uint32_t fields = field_count(kind);
-    size_t pairs = 2 * (size_t)json_count(labels) + fields, bytes = 0;
+    size_t count = 2 * (size_t)json_count(labels) + fields, bytes = 0;
     for (const struct json *m = json_first(labels); m; m = m->next)
         bytes += m->key.n + json_str(m).n;
     for (uint32_t i = 0; i < fields; i++)
         bytes += text_of(&kind->fields[i], object, number).n;
-    struct companion *c = mem_alloc(sizeof *c + pairs * sizeof(struct str) + bytes);
+    struct companion *c = mem_alloc(sizeof *c + count * sizeof c->ends[0] + bytes);
     if (!c)
         return NULL;
-    char *at = (char *)&c->pairs[pairs];
-    size_t n = 0;
+    char *texts = (char *)&c->ends[count];
+    uint32_t n = 0, end = 0;
     for (const struct json *m = json_first(labels); m; m = m->next) {
-        c->pairs[n++] = keep(&at, m->key);
-        c->pairs[n++] = keep(&at, json_str(m));
+        c->ends[n++] = end = append_text(texts, end, m->key);
+        c->ends[n++] = end = append_text(texts, end, json_str(m));
     }
     for (uint32_t i = 0; i < fields; i++)
-        c->pairs[n++] = keep(&at, text_of(&kind->fields[i], object, number));
+        c->ends[n++] = end = append_text(texts, end, text_of(&kind->fields[i], object, number));
     c->form = kind->form;
     c->label_count = json_count(labels);
     c->field_count = fields;
@@ -285,11 +283,23 @@ const struct companion *companion_of(const struct kind *kind, struct store_value
     return v->attached;
 }
 
+static struct str companion_text(const struct companion *c, uint32_t index)
+{
+    const char *texts = (const char *)&c->ends[2 * c->label_count + c->field_count];
+    const uint32_t start = index ? c->ends[index - 1] : 0;
+    return str_make(texts + start, c->ends[index] - start);
+}
+
+struct str companion_field(const struct companion *c, uint32_t index)
+{
+    return companion_text(c, 2 * c->label_count + index);
+}
+
 bool companion_label(const struct companion *c, struct str key, struct str *ret_value)
 {
     for (uint32_t i = 0; i < c->label_count; i++)
-        if (str_eq(c->pairs[2 * i], key)) {
-            *ret_value = c->pairs[2 * i + 1];
+        if (str_eq(companion_text(c, 2 * i), key)) {
+            *ret_value = companion_text(c, 2 * i + 1);
             return true;
         }
     return false;

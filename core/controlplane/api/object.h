@@ -64,13 +64,16 @@ const struct kind *kind_find(const struct schema_resource *r);
 struct companion { /* beside a stored value: what selectors ask for */
     uint64_t form; /* kind->form that the fields were taken for */
     uint32_t label_count, field_count;
-    struct str pairs[]; /* labels: key, value ...; then fields' values, in the kind's order */
+    /* Where each text ends in the bytes that follow these. Labels: key, value ...; then the fields'
+     * values, in the kind's order. */
+    uint32_t ends[];
 };
 /* Made when missing; NULL: out of memory. */
 const struct companion *companion_of(const struct kind *kind, struct store_value *v);
 struct companion *companion_new(const struct kind *kind, const struct json *object);
 struct companion *companion_parse(const struct kind *kind, struct str stored);
 bool companion_label(const struct companion *c, struct str key, struct str *ret_value);
+struct str companion_field(const struct companion *c, uint32_t index); /* of kind->fields */
 
 /* Key of an object, or with an empty name the prefix of a namespace's, or of all. */
 struct str object_key(struct arena *a, const struct schema_resource *res, struct str ns,

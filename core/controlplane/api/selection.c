@@ -73,7 +73,7 @@ static bool fields_match(const struct selection *s, struct str ns, struct str na
             continue;
         struct str value = at == FIELD_NAME        ? name
                            : at == FIELD_NAMESPACE ? ns
-                                                   : c->pairs[2 * c->label_count + (uint32_t)at];
+                                                   : companion_field(c, (uint32_t)at);
         if (str_eq(value, s->fields.terms[i].value) != s->fields.terms[i].equal)
             return false;
     }

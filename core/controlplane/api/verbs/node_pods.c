@@ -37,7 +37,7 @@ int node_pods_facet(const void *ctx, struct store_value *pod, struct str *ret_no
     const struct companion *c = companion_of(ctx, pod);
     if (!c)
         return -E_NOMEM;
-    *ret_node = c->pairs[2 * c->label_count + (uint32_t)node_field(ctx)];
+    *ret_node = companion_field(c, (uint32_t)node_field(ctx));
     return 0;
 }
 
