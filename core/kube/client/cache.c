@@ -10,11 +10,12 @@
 
 /* The store's keys hold the namespace and the name, and have at most half of this. */
 enum { KEY_BYTES = 2048 };
+enum { SPARE_REFS = 16 }; /* enough for most objects, so that their references move only once */
 
 struct entry {
     struct object *object;
-    struct list refs; /* struct index_ref.entry_link */
-    uint32_t generation;
+    struct index_ref *refs; /* in the order of the indexes and of their values */
+    uint32_t ref_count, generation;
     bool incomplete; /* an index had no memory for it: the next list adds it again */
 };
 
@@ -39,7 +40,7 @@ struct bucket {
 };
 
 struct index_ref {
-    struct list bucket_link, entry_link;
+    struct list bucket_link;
     struct bucket *bucket;
     struct entry *entry;
 };
@@ -75,8 +76,6 @@ static void ref_drop(struct index_ref *ref)
 {
     struct bucket *b = ref->bucket;
     list_remove(&ref->bucket_link);
-    list_remove(&ref->entry_link);
-    mem_free(ref);
     if (--b->count == 0) {
         ordered_remove(&b->index->order, b->in_order);
         map_remove(&b->index->buckets, str_of(b->value));
@@ -86,16 +85,67 @@ static void ref_drop(struct index_ref *ref)
 
 static void entry_unindex(struct entry *e)
 {
-    while (!list_empty(&e->refs))
-        ref_drop(LIST_FIRST(&e->refs, struct index_ref, entry_link));
+    for (uint32_t i = 0; i < e->ref_count; i++)
+        ref_drop(&e->refs[i]);
+    mem_free(e->refs);
 }
 
+/*
+ * Replaces an entry's references. Most changes keep all of them, so they stay in their array until
+ * one is added. The array has three parts:
+ *
+ *   [0, entry->ref_count)    of the present object
+ *   up to old_at             unused
+ *   [old_at, capacity)       of the previous object, and not confirmed yet
+ */
 struct emit_to {
     struct index *index;
     struct entry *entry;
-    struct list *before; /* the references of its previous object that are not confirmed yet; or NULL */
+    uint32_t old_at, capacity;
     int rc;
 };
+
+/* It keeps its place in its bucket. */
+static void ref_move(struct index_ref *to, struct index_ref *from)
+{
+    if (to == from)
+        return;
+    *to = *from;
+    to->bucket_link.prev->next = to->bucket_link.next->prev = &to->bucket_link;
+}
+
+/* Changes the size of the unused part. False: out of memory, and nothing has changed. */
+static bool refs_resize(struct emit_to *to, uint32_t unused)
+{
+    struct entry *e = to->entry;
+    const uint32_t old_at = e->ref_count + unused, old_count = to->capacity - to->old_at;
+    const uint32_t capacity = old_at + old_count;
+    struct index_ref *refs = capacity ? mem_alloc(capacity * sizeof *refs) : NULL;
+    if (capacity && !refs)
+        return false;
+    for (uint32_t i = 0; i < e->ref_count; i++)
+        ref_move(&refs[i], &e->refs[i]);
+    for (uint32_t i = 0; i < old_count; i++)
+        ref_move(&refs[old_at + i], &e->refs[to->old_at + i]);
+    mem_free(e->refs);
+    e->refs = refs;
+    to->old_at = old_at;
+    to->capacity = capacity;
+    return true;
+}
+
+static void refs_shrink(struct emit_to *to)
+{
+    if (to->old_at > to->entry->ref_count)
+        refs_resize(to, 0); /* or else it stays larger */
+}
+
+/* The next reference of the previous object, if it is in the index at hand. */
+static struct index_ref *next_old(const struct emit_to *to)
+{
+    struct index_ref *ref = to->old_at < to->capacity ? &to->entry->refs[to->old_at] : NULL;
+    return ref && ref->bucket->index == to->index ? ref : NULL;
+}
 
 static struct bucket *bucket_of(struct index *ix, const char *value)
 {
@@ -125,42 +175,34 @@ static void emit(void *arg, const char *value)
         to->rc = -E_NOMEM;
         return;
     }
-    struct index_ref *ref = to->before ? LIST_FIRST(to->before, struct index_ref, entry_link) : NULL;
-    if (ref && ref->bucket->index == to->index && cstr_eq(ref->bucket->value, value) &&
-        ref->bucket->pass != to->index->pass) {
+    struct entry *e = to->entry;
+    struct index_ref *ref = next_old(to);
+    if (ref && cstr_eq(ref->bucket->value, value) && ref->bucket->pass != to->index->pass) {
         ref->bucket->pass = to->index->pass;
-        list_remove(&ref->entry_link);
-        list_push_back(&to->entry->refs, &ref->entry_link);
+        to->old_at++;
+        ref_move(&e->refs[e->ref_count++], ref);
         return;
     }
-    ref = mem_alloc(sizeof *ref);
-    struct bucket *b = ref ? bucket_of(to->index, value) : NULL;
+    const bool has_room = e->ref_count < to->old_at || refs_resize(to, to->capacity + SPARE_REFS);
+    struct bucket *b = has_room ? bucket_of(to->index, value) : NULL;
     if (!b) {
-        mem_free(ref);
         to->rc = -E_NOMEM;
         return;
     }
-    if (b->pass == to->index->pass) { /* the object repeats the value, and is visited only once */
-        mem_free(ref);
+    if (b->pass == to->index->pass) /* the object repeats the value, and is visited only once */
         return;
-    }
     b->pass = to->index->pass;
     b->count++;
-    ref->bucket = b;
-    ref->entry = to->entry;
+    ref = &e->refs[e->ref_count++];
+    *ref = (struct index_ref){.bucket = b, .entry = e};
     list_push_back(&b->refs, &ref->bucket_link);
-    list_push_back(&to->entry->refs, &ref->entry_link);
 }
 
-/* References are in the order of the indexes and of their values. Most changes keep all of them. */
 static int entry_index(struct cache *c, struct entry *e, const struct json *tree)
 {
     struct index *ix;
-    struct index_ref *stale;
-    struct list before;
-    struct emit_to to = {.entry = e, .before = &before};
-    list_push_back(&e->refs, &before); /* it becomes the head of that list */
-    list_remove(&e->refs);
+    struct emit_to to = {.entry = e, .capacity = e->ref_count};
+    e->ref_count = 0;
     LIST_EACH(ix, &c->indexes, link)
     {
         const struct activity activity = activity_on(c, ix->component, ix->name, e->object);
@@ -168,9 +210,10 @@ static int entry_index(struct cache *c, struct entry *e, const struct json *tree
         to.index = ix;
         ix->pass++;
         ix->fn(tree, emit, &to);
-        while ((stale = LIST_FIRST(&before, struct index_ref, entry_link)) && stale->bucket->index == ix)
+        for (struct index_ref *stale; (stale = next_old(&to)); to.old_at++)
             ref_drop(stale);
     }
+    refs_shrink(&to);
     e->incomplete = to.rc < 0;
     return to.rc;
 }
@@ -213,13 +256,15 @@ static int index_add(struct cache *c, const char *index, cache_index_fn *fn, boo
     while (rc == 0 && map_iter_next(&c->entries, &it, NULL, &value)) {
         struct arena a CLEANUP_ARENA;
         arena_init(&a, LIMIT_REQUEST_ARENA);
-        struct emit_to to = {.index = ix, .entry = value};
-        const struct activity activity = activity_on(c, ix->component, ix->name, to.entry->object);
+        struct entry *e = value;
+        struct emit_to to = {.index = ix, .entry = e, .old_at = e->ref_count, .capacity = e->ref_count};
+        const struct activity activity = activity_on(c, ix->component, ix->name, e->object);
         ACTIVITY_AS(c->client->loop, &activity);
-        struct json *tree = object_json(to.entry->object, &a);
+        struct json *tree = object_json(e->object, &a);
         ix->pass++;
         if (tree)
             fn(tree, emit, &to);
+        refs_shrink(&to);
         rc = tree ? to.rc : -E_NOMEM;
     }
     return rc;
@@ -403,7 +448,6 @@ static int put(struct cache *c, const char *key, struct object *o, const struct 
         e = mem_zalloc(sizeof *e);
         if (!e)
             return -E_NOMEM;
-        list_init(&e->refs);
         rc = map_set(&c->entries, str_of(key), e, NULL);
         if (rc < 0) {
             mem_free(e);

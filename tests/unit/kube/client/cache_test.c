@@ -9,6 +9,8 @@
 #include <cmocka.h>
 
 #include "lib/base/log.h"
+#include "lib/base/prng.h"
+#include "kube/client/cache_int.h"
 #include "kube/client/controller.h"
 #include "kube/client/queue_metrics.h"
 #include "script.h"
@@ -89,6 +91,85 @@ static void an_index_without_memory_fails_the_list(void **state)
         assert_int_equal(cache_synced(c), attempt);
     }
     assert_int_equal(count(c, "x"), 1);
+    cache_free(c);
+    script_done(&s);
+}
+
+static void by_letter(const struct json *tree, void (*emit)(void *, const char *), void *arg)
+{
+    for (const char *p = json_path_cstr(tree, "metadata.labels.l"); *p; p++)
+        emit(arg, (char[]){*p, 0});
+}
+
+enum { MODEL_PODS = 4, MODEL_LETTERS = 26, MODEL_TEXT = 48 };
+
+static void check_letters(const struct cache *c, const char *index, char texts[MODEL_PODS][MODEL_TEXT])
+{
+    for (char letter[2] = "a"; letter[0] < 'a' + MODEL_LETTERS; letter[0]++) {
+        int wanted = 0, visited = 0;
+        for (int pod = 0; pod < MODEL_PODS; pod++)
+            wanted += strchr(texts[pod], letter[0]) != NULL;
+        cache_index_each(c, index, letter, count_one, &visited);
+        assert_int_equal(visited, wanted);
+        assert_int_equal(cache_index_count(c, index, letter), wanted);
+    }
+}
+
+static int apply_letters(struct cache *c, int pod, const char *letters)
+{
+    static char text[256];
+    struct arena a CLEANUP_ARENA;
+    struct json *tree;
+    arena_init(&a, 1 << 20);
+    snprintf(text, sizeof text, "{\"metadata\":{\"name\":\"p%d\",\"labels\":{\"l\":\"%s\"}}}", pod, letters);
+    const int rc = json_parse(&a, str_of(text), NULL, &tree, NULL);
+    return rc < 0 ? rc : cache_apply(c, tree, !letters[0]);
+}
+
+static void indexes_follow_values_that_come_go_and_repeat(void **state)
+{
+    struct script s;
+    struct cache *c;
+    struct prng prng;
+    char texts[MODEL_PODS][MODEL_TEXT] = {""};
+    (void)state;
+    script_init(&s);
+    prng_init(&prng, 1);
+    assert_int_equal(cache_new(&s.client, "/api/v1/pods", NULL, NULL, &c), 0);
+    assert_int_equal(cache_index_add(c, "first", by_letter), 0);
+    for (int step = 0; step < 2000; step++) {
+        const int pod = (int)prng_below(&prng, MODEL_PODS);
+        size_t at = prng_below(&prng, strlen(texts[pod]) + 1);
+        for (const size_t end = at + prng_below(&prng, MODEL_TEXT - at); at < end; at++)
+            texts[pod][at] = (char)('a' + prng_below(&prng, MODEL_LETTERS));
+        texts[pod][at] = 0;
+        mem_fail_nth(prng_below(&prng, 16));
+        const int rc = apply_letters(c, pod, texts[pod]);
+        mem_fail_nth(0);
+        if (rc < 0)
+            assert_int_equal(apply_letters(c, pod, texts[pod]), 0);
+        if (step == 100)
+            assert_int_equal(cache_index_add(c, "late", by_letter), 0);
+        check_letters(c, "first", texts);
+        if (step >= 100)
+            check_letters(c, "late", texts);
+    }
+    cache_free(c);
+    script_done(&s);
+}
+
+static void an_object_takes_four_blocks_whatever_its_index_values(void **state)
+{
+    struct script s;
+    struct cache *c;
+    (void)state;
+    script_init(&s);
+    assert_int_equal(cache_new(&s.client, "/api/v1/pods", NULL, NULL, &c), 0);
+    assert_int_equal(cache_index_add(c, "first", by_letter), 0);
+    assert_int_equal(apply_letters(c, 0, "abcdefgh"), 0);
+    const uint64_t before = mem_live_count();
+    assert_int_equal(apply_letters(c, 1, "abcdefgh"), 0);
+    assert_int_equal(mem_live_count() - before, 4);
     cache_free(c);
     script_done(&s);
 }
@@ -496,6 +577,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_cache_lists_in_chunks_watches_and_resumes),
         cmocka_unit_test(an_index_without_memory_fails_the_list),
+        cmocka_unit_test(indexes_follow_values_that_come_go_and_repeat),
+        cmocka_unit_test(an_object_takes_four_blocks_whatever_its_index_values),
         cmocka_unit_test(a_failing_list_is_tried_again_with_patience),
         cmocka_unit_test(caches_that_fail_together_retry_at_different_times),
         cmocka_unit_test(a_late_listener_is_told_what_is_there),
