@@ -158,12 +158,10 @@ int object_of_stored(struct arena *a, const struct client_stored *s, const struc
     prepend(a, meta, STR("resourceVersion"), buf_str(&digits));
     prepend(a, tree, STR("apiVersion"), s->api_version);
     prepend(a, tree, STR("kind"), s->kind);
-    const struct str parts[] = {STR("{\"kind\":\""), s->kind, STR("\",\"apiVersion\":\""), s->api_version,
-                                STR("\",\"metadata\":{\"resourceVersion\":\""), buf_str(&digits), STR("\",")};
-    const struct str start = arena_join(a, parts, sizeof parts / sizeof parts[0]);
+    const struct str type = arena_join(a, (struct str[]){s->kind, STR(" "), s->api_version}, 3);
     if (!json_lazy_reserve(a, tree, text.n))
         return -E_NOMEM;
-    rc = borrows ? make(meta, s->revision, start, ret_object) : object_new(tree, ret_object);
+    rc = borrows ? make(meta, s->revision, type, ret_object) : object_new(tree, ret_object);
     if (rc < 0)
         return rc;
     if (borrows) {
@@ -215,12 +213,20 @@ bool object_mentions(const struct object *o, struct str text)
 static struct str whole_text(const struct object *o, struct arena *a)
 {
     struct arena scratch CLEANUP_ARENA;
-    struct str parts[4] = {o->json, [3] = STR("}")};
+    struct buf digits CLEANUP_BUF;
+    struct str kind, api_version = o->json, borrowed[2];
     arena_init(&scratch, LIMIT_REQUEST_ARENA);
-    if (borrow(o, &scratch, parts + 1))
-        return arena_join(a, parts, 4);
-    a->failed = true;
-    return str_make(NULL, 0);
+    buf_init(&digits, 24);
+    buf_put_i64(&digits, o->resource_version);
+    str_split(&api_version, ' ', &kind);
+    if (digits.failed || !borrow(o, &scratch, borrowed)) {
+        a->failed = true;
+        return str_make(NULL, 0);
+    }
+    const struct str parts[] = {STR("{\"kind\":\""), kind, STR("\",\"apiVersion\":\""), api_version,
+                                STR("\",\"metadata\":{\"resourceVersion\":\""), buf_str(&digits), STR("\","),
+                                borrowed[0], borrowed[1], STR("}")};
+    return arena_join(a, parts, sizeof parts / sizeof parts[0]);
 }
 
 struct json *object_json(const struct object *o, struct arena *a)

@@ -20,7 +20,7 @@ struct object {
     const char *name;
     const char *uid;
     const char *controller_uid; /* metadata.ownerReferences[controller=true].uid or "" */
-    struct str json;            /* points into this allocation; only the start, if it has a holder */
+    struct str json;            /* points into this allocation; "KIND APIVERSION" with a holder */
     /* Then the holder's text before and behind managedFields, but for the last brace. */
     struct object_range borrowed[2];
     void *holder; /* or NULL */
