@@ -6,6 +6,7 @@
 
 /* With its head the first one is the largest small block of mem.c: for most small requests it is enough. */
 enum { FIRST_CHUNK = 1024 - 16, MIDDLE_CHUNK = 4096, LARGEST_CHUNK = 256 * 1024 };
+enum { SMALL_CHUNKS = 3 }; /* of that size: a watch lives long, and needs little more than two */
 /* Before a chunk's first block. It also keeps blocks from being aligned to more than 8 bytes. */
 enum { FRONT_RED_ZONE = SANITIZED ? 8 : 0 };
 
@@ -45,7 +46,7 @@ void arena_clear(struct arena *a)
 
 static bool grow(struct arena *a, size_t need)
 {
-    bool small = a->used_bytes <= FIRST_CHUNK; /* twice: a watch lives long and needs little more than one */
+    bool small = a->used_bytes < SMALL_CHUNKS * FIRST_CHUNK;
     size_t size = small ? FIRST_CHUNK : a->chunks->size * 2;
     if (!small && size < MIDDLE_CHUNK)
         size = MIDDLE_CHUNK;

@@ -6,8 +6,7 @@
 struct map_entry {
     struct map_entry *next;
     void *value;
-    uint64_t hash;
-    size_t key_size;
+    uint32_t hash, key_size;
     char key[];
 };
 
@@ -31,7 +30,7 @@ void map_done(struct map *m, void (*free_value)(void *))
     *m = (struct map){0};
 }
 
-static struct map_entry **find(const struct map *m, struct str key, uint64_t hash)
+static struct map_entry **find(const struct map *m, struct str key, uint32_t hash)
 {
     struct map_entry **at = &m->slots[hash & (m->slot_count - 1)];
     for (; *at; at = &(*at)->next)
@@ -42,7 +41,7 @@ static struct map_entry **find(const struct map *m, struct str key, uint64_t has
 
 static struct map_entry *lookup(const struct map *m, struct str key)
 {
-    return m->slot_count ? *find(m, key, str_hash(key)) : NULL;
+    return m->slot_count ? *find(m, key, (uint32_t)str_hash(key)) : NULL;
 }
 
 void *map_get(const struct map *m, struct str key)
@@ -80,7 +79,7 @@ int map_set(struct map *m, struct str key, void *value, void **ret_old)
 {
     if (m->count >= m->slot_count && grow(m) < 0)
         return -E_NOMEM;
-    uint64_t hash = str_hash(key);
+    const uint32_t hash = (uint32_t)str_hash(key);
     struct map_entry **at = find(m, key, hash);
     if (*at) {
         if (ret_old)
@@ -88,10 +87,10 @@ int map_set(struct map *m, struct str key, void *value, void **ret_old)
         (*at)->value = value;
         return 0;
     }
-    struct map_entry *e = mem_alloc(sizeof *e + key.n + 1);
+    struct map_entry *e = key.n <= UINT32_MAX ? mem_alloc(sizeof *e + key.n + 1) : NULL;
     if (!e)
         return -E_NOMEM;
-    *e = (struct map_entry){.value = value, .hash = hash, .key_size = key.n};
+    *e = (struct map_entry){.value = value, .hash = hash, .key_size = (uint32_t)key.n};
     if (key.n)
         memcpy(e->key, key.p, key.n);
     e->key[key.n] = 0;
@@ -106,7 +105,7 @@ void *map_remove(struct map *m, struct str key)
 {
     if (!m->slot_count)
         return NULL;
-    struct map_entry **at = find(m, key, str_hash(key));
+    struct map_entry **at = find(m, key, (uint32_t)str_hash(key));
     struct map_entry *e = *at;
     if (!e)
         return NULL;

@@ -73,6 +73,17 @@ static void arena_is_capped_and_remembers_failure(void **state)
     arena_done(&a);
 }
 
+/* A control plane holds tens of thousands of these. */
+static void arena_of_a_watch_stays_small(void **state)
+{
+    struct arena a CLEANUP_ARENA;
+    (void)state;
+    arena_init(&a, 1 << 20);
+    for (int i = 0; i < 60; i++)
+        assert_non_null(arena_alloc(&a, 40));
+    assert_in_range(a.used_bytes, 2400, 3072);
+}
+
 static void every_allocation_may_fail_without_a_leak(void **state)
 {
     uint64_t before = mem_live_count();
@@ -210,6 +221,7 @@ int main(void)
         cmocka_unit_test(buffer_refuses_beyond_its_cap_and_stays_whole),
         cmocka_unit_test(buffer_prints_numbers_exactly),
         cmocka_unit_test(arena_is_capped_and_remembers_failure),
+        cmocka_unit_test(arena_of_a_watch_stays_small),
         cmocka_unit_test(every_allocation_may_fail_without_a_leak),
         cmocka_unit_test(map_behaves_like_a_table),
         cmocka_unit_test(strings_split_and_parse),
