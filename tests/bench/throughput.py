@@ -1,6 +1,6 @@
-"""The write path's targets, beside the last release and upstream in alternating runs.
+"""Rates and CPU times of the API, beside the last release and upstream in alternating runs.
 
-RUNS (12), ROUND_SECONDS (1), BIND_NODES (5000) and BIND_PODS (20000) set the sizes.
+RUNS (12), ROUND_SECONDS (1), BIND_NODES (5000) and BIND_PODS (20000; 0 omits that row) set the sizes.
 """
 
 import itertools
@@ -22,13 +22,15 @@ SECONDS = int(os.environ.get("ROUND_SECONDS", "1"))
 NODES = int(os.environ.get("BIND_NODES", "5000"))
 PODS = int(os.environ.get("BIND_PODS", "20000"))
 BIND = f"bind:{PODS}"
-# A round of api_bench, its row, and its target as a multiple of kube-apiserver's rate.
-API_ROWS = [("get:64", "get, 64 connections", 20), (host.LIST_1000, "list of 1,000 ConfigMaps", 12),
-            ("create:64", "create a ConfigMap, 64 connections", 13), ("pod:64", "create a pod, 64 connections", 13)]
+# A round of api_bench, its row, and its target as a multiple of kube-apiserver's rate, if it has one.
+API_ROWS = [("get:1", "get, 1 connection", 0), ("get:64", "get, 64 connections", 20),
+            (host.LIST_1000, "list of 1,000 ConfigMaps", 12), ("create:1", "create a ConfigMap, 1 connection", 0),
+            ("create:64", "create a ConfigMap, 64 connections", 13), ("pod:64", "create a pod, 64 connections", 15)]
 # A dry run leaves out the store, the disk and the controllers, so no change to those makes a write faster than it.
 BOUNDS = {"create:64": "create:64/dry", "pod:64": "pod:64/dry"}
 # `front` only handles TLS and HTTP, on one core, so no change to `control` makes a read faster than its CPU time allows.
 READS = "get:64", host.LIST_1000
+SYNC = "sync"  # of the same disk, which bounds the writes of one connection
 WHOLE_UPSTREAM = "upstream's control plane"  # it takes minutes to bind the pods, so it is measured once
 Results = dict[str, dict[str, float]]
 Start = Callable[[], Any]
@@ -44,13 +46,15 @@ def keelson(program: Path) -> Start:
 def measure_api(server: Any) -> Results:
     seconds = f"seconds:{SECONDS}"
     server.load("maps:1000")
-    found = dict(server.load(seconds, *READS))
+    sync = f"sync:{server.dir}/sync"
+    found = dict(server.load(seconds, "get:1", *READS, sync))
+    found[SYNC] = found.pop(sync)
     if server.role_pids("front"):
         front = server.load(seconds, *READS, role="front")
         for row in READS:
             cpu = front[row]["server_cpu_us"]
             found[f"{row}/front"] = {"rate": 1e6 / cpu, "server_cpu_us": cpu}
-    return {**found, **server.load(seconds, "serial:1000", *BOUNDS, *BOUNDS.values())}
+    return {**found, **server.load(seconds, "serial:1000", "create:1", *BOUNDS, *BOUNDS.values())}
 
 
 def measure_binding(server: Any) -> Results:
@@ -102,15 +106,19 @@ def rows(table: Any) -> None:
     if kube_apiserver.has_control_plane():
         whole[WHOLE_UPSTREAM] = lambda: kube_apiserver.WholeUpstream("throughput")
     table.title(f"**Throughput** beside {LAST_RELEASE} and {kube_apiserver.version() or 'no upstream'}; medians of {RUNS}")
-    found = medians(whole, measure_binding)
-    what = f"pods created and bound, {PODS:,} on {NODES:,} nodes that are only objects"
-    compare(table, what, found, BIND, LAST_RELEASE)
-    compare(table, what, found, BIND, WHOLE_UPSTREAM)
+    if PODS:
+        found = medians(whole, measure_binding)
+        what = f"pods created and bound, {PODS:,} on {NODES:,} nodes that are only objects"
+        compare(table, what, found, BIND, LAST_RELEASE)
+        compare(table, what, found, BIND, WHOLE_UPSTREAM)
     found = medians(api, measure_api)
     for row, what, target in API_ROWS:
         compare(table, what, found, row, "kube-apiserver", target)
         if row in READS:
             compare(table, "its bound, the CPU of `front` here", found, row, "kube-apiserver", our_row=f"{row}/front")
-        else:
+        elif row in BOUNDS:
             compare(table, "its bound, a dry run here", found, row, "kube-apiserver", our_row=BOUNDS[row])
+        elif row == "create:1":
+            creates, syncs = (found["here"][name]["rate"] for name in (row, SYNC))
+            table.beside("its bound, the disk's rate of pwrite and fdatasync", f"{creates:,.0f} /s", f"{syncs:,.0f} /s", creates / syncs)
         compare(table, what, found, row, LAST_RELEASE)
