@@ -20,6 +20,7 @@
 
 enum {
     CONVERTED_BYTES = 1024 * 1024, /* precede the head, so that a webhook that fails early gets its status */
+    DOUBLED_BYTES = 8 * 1024, /* a longer beginning gets all its room at once, and is not copied again */
     SNAPSHOTS_KEPT = 64,
     SNAPSHOT_MS = 5 * 60 * 1000,
     TOKEN_BYTES = 2048,
@@ -314,6 +315,9 @@ static bool write_item(struct api_request *r, struct store_value *v)
     struct list_state *l = r->state;
     if (is_large(l) || !paced_has_room(&l->paced, v))
         return false;
+    const size_t written = buf_len(&l->paced.out);
+    if (!r->head_sent && written > DOUBLED_BYTES && l->paced.out.cap <= REPLY_LARGE_BYTES)
+        (void)!buf_reserve(&l->paced.out, REPLY_LARGE_BYTES + PACER_LARGE_BYTES - written);
     if (r->accept.media == MEDIA_PROTOBUF)
         list_item_write(&l->paced, v);
     else
