@@ -9,6 +9,7 @@
 #include "controlplane/keys/keys_client.h"
 #include "lib/ipc/front_link.h"
 #include "lib/ipc/front_msg.h"
+#include "lib/ipc/front_slots.h"
 #include "lib/ipc/role_link.h"
 #include "lib/net/http/http_client.h"
 #include "lib/net/http/http_pools.h"
@@ -20,6 +21,7 @@ struct front {
     struct net net;
     struct keys_client *keys;
     struct role_link *control;  /* NULL while control is away */
+    struct shared_memory slots; /* of that link */
     struct http_server *server; /* from the first certificate on */
     struct tls_context *serving, *kubelet_client;
     struct tls_context *any_server; /* verifies nobody: https of pods and services; made when needed */

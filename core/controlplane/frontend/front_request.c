@@ -442,6 +442,8 @@ static struct str data_of(struct front *f, const struct imsg_in *m)
     struct str bytes = STR("");
     if (m->type == FRONT_DATA_AGAIN)
         return str_make(f->last, f->last_size);
+    if (m->type == FRONT_DATA_SLOT)
+        return front_slots_read(&f->slots, m);
     if (m->type == FRONT_DATA)
         (void)imsg_get(m, FRONT_TAG_BYTES, &bytes);
     if (m->type == FRONT_DATA_KEPT && imsg_get(m, FRONT_TAG_BYTES, &bytes) && bytes.n <= sizeof f->last) {
@@ -519,15 +521,11 @@ static void on_proxy(struct front_call *c, struct imsg_in *m)
                                          proxied ? prefix : NULL, read_aggregated(c, m, &aggregated) ? &aggregated : NULL});
 }
 
-void front_control_message(struct front *f, struct imsg_in *m)
+static void on_call_message(struct front *f, struct imsg_in *m)
 {
     struct front_call *c = map_get(&f->streams, id_key(&m->id));
     struct http_request *r;
     struct str data = data_of(f, m);
-    if (m->type == FRONT_REVOCATIONS) {
-        front_revocations_receive(f, m);
-        return;
-    }
     if (!c || (!c->request && !c->socket && !c->tunnel))
         return;
     switch (m->type) {
@@ -540,6 +538,7 @@ void front_control_message(struct front *f, struct imsg_in *m)
     case FRONT_DATA:
     case FRONT_DATA_KEPT:
     case FRONT_DATA_AGAIN:
+    case FRONT_DATA_SLOT:
         on_data(c, data);
         break;
     case FRONT_PROXY:
@@ -576,6 +575,18 @@ void front_control_message(struct front *f, struct imsg_in *m)
     }
 }
 
+void front_control_message(struct front *f, struct imsg_in *m)
+{
+    if (m->type == FRONT_REVOCATIONS)
+        front_revocations_receive(f, m);
+    else if (m->type == FRONT_SLOTS_OFFER)
+        front_slots_accept(&f->slots, f->control, m);
+    else
+        on_call_message(f, m);
+    if (m->type == FRONT_DATA_SLOT)
+        front_slots_return(f->control, m);
+}
+
 void front_control_drained(struct front *f)
 {
     struct front_call *c;
@@ -601,6 +612,7 @@ void front_control_gone(struct front *f)
 {
     struct front_call *c, *next;
     front_revocations_discard_parts(f);
+    shared_memory_close(&f->slots);
     LIST_EACH_SAFE(c, next, &f->calls, link)
     if (c->guarded || (!c->fetch && !c->kubelet))
         (may_repeat(c) ? front_put_off : front_refuse)(c, 503, "ServiceUnavailable", "the control plane has restarted");

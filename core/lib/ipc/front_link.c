@@ -17,6 +17,7 @@
 #include "lib/base/map.h"
 #include "lib/base/str_buffer.h"
 #include "lib/codec/json.h"
+#include "lib/ipc/front_slots.h"
 #include "lib/ipc/imsg_tail.h"
 #include "lib/port/crypto.h"
 #include "lib/port/message_socket.h"
@@ -63,6 +64,7 @@ struct front_link {
     struct map by_id;
     struct client_pool bodies; /* of requests that are not complete yet */
     struct client_pool unread;
+    struct front_slots slots;
     struct loop_task drop_unread;
     unsigned wide_count;
     unsigned char *buffer;
@@ -157,7 +159,18 @@ void front_stream_head(struct front_stream *s, int status, const struct http_hea
     send_out(s, &m);
 }
 
-static void send_data(struct front_stream *s, struct str bytes)
+static bool send_in_slot(struct front_stream *s, struct str bytes)
+{
+    _Static_assert((int)FRONT_CHUNK_BYTES <= (int)FRONT_SLOT_BYTES, "a chunk fits into a slot");
+    struct imsg_out m;
+    begin(s, &m, FRONT_DATA_SLOT);
+    if (!front_slots_put(&s->owner->slots, bytes, &m))
+        return false;
+    send_out(s, &m);
+    return true;
+}
+
+static void send_in_message(struct front_stream *s, struct str bytes)
 {
     struct imsg_out m;
     struct front_link *k = s->owner;
@@ -170,7 +183,6 @@ static void send_data(struct front_stream *s, struct str bytes)
         memcpy(k->last, bytes.p, bytes.n);
         k->last_size = bytes.n;
     }
-    s->on_the_way += bytes.n;
     (void)!role_link_send_with_tail(k->link, &m, again ? STR("") : bytes); /* a dead link tells itself */
 }
 
@@ -190,7 +202,9 @@ static struct str send_some(struct front_stream *s, struct str bytes)
         size_t n = window_of(s) - s->on_the_way;
         n = n < FRONT_CHUNK_BYTES ? n : FRONT_CHUNK_BYTES;
         n = n < bytes.n ? n : bytes.n;
-        send_data(s, str_make(bytes.p, n));
+        s->on_the_way += n;
+        if (n <= FRONT_AGAIN_BYTES || !send_in_slot(s, str_make(bytes.p, n)))
+            send_in_message(s, str_make(bytes.p, n));
         bytes.p += n;
         bytes.n -= n;
     }
@@ -208,15 +222,15 @@ int64_t front_stream_body(struct front_stream *s, struct str bytes)
     }
     if (bytes.n && list_empty(&s->waiting_link))
         list_push_back(&s->owner->waiting, &s->waiting_link);
-    /* The caller is urged on only while the kernel takes all: queueing here would copy it again. */
+    /* The caller is urged on only while front keeps up: queueing here would copy it again. */
     const size_t unsent = buf_len(&s->waiting) + s->on_the_way;
-    const size_t extra = role_link_queued(s->owner->link) ? 0 : window_of(s) - FRONT_WINDOW_BYTES;
+    const size_t extra = front_stream_congested(s) ? 0 : window_of(s) - FRONT_WINDOW_BYTES;
     return unsent > extra ? (int64_t)(unsent - extra) : 0;
 }
 
 bool front_stream_congested(const struct front_stream *s)
 {
-    return role_link_queued(s->owner->link) > CONGESTED_BYTES;
+    return front_slots_busy(&s->owner->slots) || role_link_queued(s->owner->link) > CONGESTED_BYTES;
 }
 
 static void drop_unread(void *ctx)
@@ -582,6 +596,8 @@ static void on_message(void *ctx, struct imsg_in *in)
     }
     if (in->type == FRONT_PRESSURE)
         on_pressure(k, in);
+    if (in->type == FRONT_SLOTS_FREE)
+        front_slots_freed(&k->slots, in);
     if (!s)
         return; /* answered meanwhile */
     switch (in->type) {
@@ -642,6 +658,7 @@ int front_link_new(struct loop *l, int fd, const struct front_link_handlers *han
     }
     /* With less, which net.core.wmem_max may impose, wide streams only wait more often. */
     message_socket_set_send_buffer(fd, FRONT_WIDE_WINDOW_BYTES);
+    front_slots_init(&k->slots, l, k->link);
     *ret_link = k;
     return 0;
 }
@@ -655,6 +672,7 @@ void front_link_free(struct front_link *k)
     loop_task_cancel(&k->begin_ready);
     loop_task_cancel(&k->drop_unread);
     map_done(&k->by_id, NULL);
+    front_slots_done(&k->slots);
     role_link_free(k->link);
     mem_free(k->buffer);
     mem_free(k);

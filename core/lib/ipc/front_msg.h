@@ -38,6 +38,10 @@ enum front_msg_type {
     /* control -> front. A PROXY whose stream stays: front sends CANCEL when it is over, and closes it at
      * ABORT or when control is gone. */
     FRONT_PROXY_GUARDED,
+    /* These three: front_slots.h. */
+    FRONT_SLOTS_OFFER, /* control -> front, of no stream. A descriptor */
+    FRONT_DATA_SLOT,   /* control -> front. DATA whose VALUE bytes are in SLOT */
+    FRONT_SLOTS_FREE,  /* front -> control, of no stream. VALUE: a bit for each slot */
 };
 
 enum front_msg_tag {
@@ -67,6 +71,7 @@ enum front_msg_tag {
     FRONT_TAG_CA, /* these three, and headers, in a PROXY: struct front_aggregated */
     FRONT_TAG_CERT,
     FRONT_TAG_KEY,
+    FRONT_TAG_SLOT,
 };
 
 enum {

@@ -25,6 +25,7 @@ enum {
     LARGE_BYTES = 1 << 20,
     SAVED_PAGES_MAX = 4096,
     FRAMES_MAX = 24,
+    MAPPED_FILES_MAX = 8,
     WRITABLE = PROT_READ | PROT_WRITE,
 };
 
@@ -39,7 +40,8 @@ struct space {
     char *base; /* NULL: unused */
     char *data, *code;
     size_t data_bytes, code_bytes, shared_end, heap_end;
-    void *unmapped[SIZE_CLASSES]; /* lists of blocks of 2^i bytes */
+    void *unmapped[SIZE_CLASSES];          /* lists of blocks of 2^i bytes */
+    struct inode *files[MAPPED_FILES_MAX]; /* that are mapped; NULL: unused */
 };
 
 static struct space spaces[SPACES];
@@ -161,6 +163,9 @@ struct space *space_new(const char *const *argv, struct thread *t)
 
 void space_free(struct space *s)
 {
+    for (int i = 0; i < MAPPED_FILES_MAX; i++)
+        if (s->files[i])
+            inode_close(s->files[i]);
     munmap(s->base, SPACE_BYTES);
     s->base = NULL;
 }
@@ -248,9 +253,32 @@ static long extend(const struct space *s, size_t *end, size_t size, size_t limit
     return (long)(s->base + *end - size);
 }
 
+/* All processes get the file's own bytes, so it must keep its size. */
+static long map_file(struct space *s, struct inode *file, size_t size)
+{
+    if (!file || !file->fs->in_memory || file->now.size != size)
+        sim_fail("only a whole file in memory can be mapped");
+    for (int i = 0; i < MAPPED_FILES_MAX; i++)
+        if (!s->files[i]) {
+            s->files[i] = inode_open(file);
+            return (long)inode_bytes(file);
+        }
+    sim_fail("a process maps more than %d files", MAPPED_FILES_MAX);
+}
+
+static struct inode **mapped_file(struct space *s, const void *at)
+{
+    for (int i = 0; i < MAPPED_FILES_MAX; i++)
+        if (s->files[i] && s->files[i]->now.data == at)
+            return &s->files[i];
+    return NULL;
+}
+
 static long sys_mmap(const union argument *a)
 {
     struct space *s = caller()->space;
+    if (a[3].i == MAP_SHARED && !a[5].size)
+        return map_file(s, descriptor_inode(a[4].i), a[1].size);
     if ((a[3].i & (MAP_ANONYMOUS | MAP_FIXED)) != MAP_ANONYMOUS)
         unsupported("the flags", a[3].i);
     if (a[1].size > SPACE_BYTES)
@@ -271,7 +299,11 @@ static long sys_munmap(const union argument *a)
 {
     struct space *s = caller()->space;
     void **block = a[0].p, **list = &s->unmapped[size_class(a[1].size)];
-    if ((char *)block >= s->base + HEAP_START) {
+    struct inode **file = mapped_file(s, block);
+    if (file) {
+        inode_close(*file);
+        *file = NULL;
+    } else if ((char *)block >= s->base + HEAP_START) {
         *block = *list;
         *list = block;
     }
@@ -282,6 +314,8 @@ static long sys_madvise(const union argument *a)
 {
     if (a[2].i == MADV_DONTNEED)
         zero(a[0].p, a[1].size);
+    if (a[2].i == MADV_REMOVE)
+        memset(a[0].p, 0, a[1].size);
     return 0;
 }
 

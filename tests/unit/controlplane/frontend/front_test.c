@@ -31,6 +31,7 @@ struct fixture {
     struct front_link *control;
     struct http_server *kubelet;
     int control_fd;
+    size_t in_slots; /* parts of responses */
     size_t max_wide; /* calls at once that held more than the normal window */
     /* control's side */
     struct front_stream *waiting; /* "/wait" */
@@ -226,6 +227,7 @@ static void front_message(void *ctx, struct imsg_in *m)
     }
     assert_true(wide <= FRONT_WIDE_STREAMS);
     fx.max_wide = wide > fx.max_wide ? wide : fx.max_wide;
+    fx.in_slots += m->type == FRONT_DATA_SLOT;
     front_control_message(ctx, m);
 }
 
@@ -282,6 +284,7 @@ static int teardown(void **state)
     assert_true(list_empty(&fx.front.calls)); /* no request outlives its client */
     front_link_free(fx.control);
     role_link_free(fx.front.control);
+    shared_memory_close(&fx.front.slots);
     map_done(&fx.front.streams, NULL);
     mem_free(fx.front.buffer);
     loop_free(fx.front.loop);
@@ -502,6 +505,30 @@ static void a_few_responses_at_a_time_get_a_wide_window(void **state)
         close(fds[0]);
         for (size_t i = CLIENTS - 1; i > 0; i--)
             read_response(fds[i], body);
+    }
+    assert_true(fx.in_slots > FRONT_SLOTS);
+}
+
+static void the_slots_of_a_cancelled_response_are_returned(void **state)
+{
+    static char bytes[FRONT_WINDOW_BYTES];
+    (void)state;
+    for (int i = 0; i <= FRONT_SLOTS; i++) {
+        const size_t before = fx.in_slots;
+        const int fd = dial(0);
+        put(fd, "GET /wait HTTP/1.0\r\n\r\n");
+        while (!fx.waiting)
+            turns(1);
+        struct front_call *c = LIST_FIRST(&fx.front.calls, struct front_call, link);
+        struct http_request *r = c->request;
+        front_call_gone(c); /* control learns it only after it has sent the body */
+        http_reply_abort(r);
+        front_stream_head(fx.waiting, 200, NULL, 0);
+        assert_true(front_stream_body(fx.waiting, str_make(bytes, sizeof bytes)) >= 0);
+        turns(3);
+        assert_null(fx.waiting);
+        assert_true(fx.in_slots > before);
+        close(fd);
     }
 }
 
@@ -729,6 +756,7 @@ int main(void)
         T(a_client_that_leaves_cancels_its_request),
         T(a_reader_that_sleeps_gets_everything_when_it_wakes),
         T(a_few_responses_at_a_time_get_a_wide_window),
+        T(the_slots_of_a_cancelled_response_are_returned),
         T(an_event_reaches_each_watcher_while_other_responses_pass),
         T(too_many_unread_responses_cost_the_oldest),
         T(the_largest_holder_of_connections_gives_way),
