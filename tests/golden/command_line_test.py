@@ -90,6 +90,14 @@ def each_command_has_its_help(_):
         expect(not long, long)
 
 
+def the_help_says_what_a_dash_stands_for(_):
+    said = {c.name: c.dash for c in command_help.read()}
+    for stream, names in (("input", "config validate,config put,image load,volume import,rescue config,rescue unlock"),
+                          ("output", "backup,volume export,files copy,pcap,support-bundle,access issue")):
+        for name in names.split(","):
+            expect(said[name].endswith(f"standard {stream}."), name)
+
+
 def each_example_parses(_):
     for c in command_help.read():
         for example in c.examples if c.name != "oci" else []:
@@ -153,10 +161,11 @@ def a_missing_privilege_is_no_usage_error(directory):
 def typos_get_suggestions(_):
     for c in command_help.read():
         *first, last = c.words
-        if len(last) > 3 and c.words[0] != "backup":  # `backup lsit` names a file.
+        if len(last) > 3:
             expect_mistake([*first, last[0] + last[2] + last[1] + last[3:] + "x" * (last[1] == last[2])], " ".join(first), f"'{last}'")
         for flag in c.flags:
             expect_mistake([*c.words, flag.name + "x"], c.name, f"'{flag.name}'")
+    expect_mistake(["backup", "lsit"], "backup", "'list'", "./lsit")
     expect_mistake(["volumes", "list"], "", "'volume'")
     expect_mistake(["support"], "", "'support-bundle'")
     expect_mistake(["status"], "", "'upgrade status'")
@@ -217,7 +226,8 @@ if __name__ == "__main__":
         os.environ.update(HOME=directory, KUBECONFIG=f"{directory}/missing")
         if sys.argv[1:2] == ["--write"]:
             sys.exit(write_release(sys.argv[2]))
-        sys.exit(steps.run([released_commands_parse_as_before, the_overview_is_one_screen, each_command_has_its_help, each_example_parses,
+        sys.exit(steps.run([released_commands_parse_as_before, the_overview_is_one_screen, each_command_has_its_help,
+                            the_help_says_what_a_dash_stands_for, each_example_parses,
                             each_mistake_points_to_the_commands_help, each_failure_goes_to_standard_error, a_wrong_file_is_no_usage_error,
                             a_missing_privilege_is_no_usage_error, typos_get_suggestions, habits_of_other_programs_lead_to_the_command,
                             aliases_name_their_commands, flags_may_stand_anywhere, what_could_apply_twice_is_not_dropped,

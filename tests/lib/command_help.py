@@ -24,6 +24,7 @@ class Command(NamedTuple):
     examples: list[str]
     flags: list[Flag]
     cluster: bool
+    dash: str  # what - stands for, which cli.md says once for all commands; or ""
     manual: list[str]
     help: str
 
@@ -43,10 +44,11 @@ def parse(text: str) -> Command:
         return [line.strip() for line in parts.get(part, "").splitlines()]
 
     cluster = [p for p in prose if p.endswith("see keelson options.")]
-    return Command(name, summary, [p for p in prose if p not in cluster], lines("Usage"),
+    dash = [p for p in prose if " may be - for standard " in p]
+    return Command(name, summary, [p for p in prose if p not in cluster + dash], lines("Usage"),
                    {word: rest.strip() for word, _, rest in (line.partition(" ") for line in lines("Commands"))}, lines("Examples"),
                    [Flag(letter, flag, value, " ".join(about.split())) for letter, flag, value, about in flags], bool(cluster),
-                   lines("Manual"), text)
+                   "".join(dash), lines("Manual"), text)
 
 
 @functools.cache

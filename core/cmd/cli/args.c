@@ -27,6 +27,12 @@ int args_refuse(const char *message)
     return 2;
 }
 
+int args_point_to_help(const struct cli_command *c, int rc, struct err *err)
+{
+    const struct err before = *err;
+    return err_set(err, -rc, "%s (see keelson help %s)", before.text, c->name);
+}
+
 /* ---- flags ---- */
 
 static bool is_flag(const char *word)

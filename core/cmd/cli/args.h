@@ -51,5 +51,7 @@ int args_error(const struct args *a, const char *fmt, ...) PRINTF_LIKE(2, 3);
 /* The same without the pointer, where help is of no use: a file or the host is not as it must be.
  */
 int args_refuse(const char *message);
+/* For a wrong value that a command finds as it runs: adds the pointer to `err`, and returns rc. */
+int args_point_to_help(const struct cli_command *c, int rc, struct err *err);
 
 #endif

@@ -29,6 +29,7 @@ const struct cli_command cli_data_commands[] = {
      .arguments = "FILE",
      .summary = "Download a backup of all API objects, or list backups",
      .details = "It is encrypted with backup.passphrase. For a file that is named like a subcommand, write ./list.",
+     .dash = CLI_STDOUT("FILE"),
      .examples = "keelson backup cluster.backup\n"
                  "keelson backup cluster.backup --from daily",
      .manual = "recover/backups.md",
@@ -146,6 +147,7 @@ const struct cli_command cli_data_commands[] = {
      .arguments = "CLAIM FILE",
      .summary = "Save a local volume as a tar archive",
      .details = BY_VOLUME,
+     .dash = CLI_STDOUT("FILE"),
      .examples = "keelson volume export data data.tar -n shop --consistent",
      .manual = "storage/export.md\nstorage/copies.md",
      .flags = CLI_FLAGS(
@@ -155,6 +157,7 @@ const struct cli_command cli_data_commands[] = {
      .arguments = "CLAIM FILE",
      .summary = "Replace a volume's files with those of a tar archive",
      .details = "No pod may use the volume. " BY_VOLUME,
+     .dash = CLI_STDIN("With --yes, FILE"),
      .examples = "keelson volume import data data.tar -n shop --size 10Gi",
      .manual = "storage/export.md\n"
                "recover/disks.md#copy-from-a-failing-disk",

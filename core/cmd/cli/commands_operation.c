@@ -151,6 +151,7 @@ const struct cli_command cli_operation_commands[] = {
      .summary = "Import images from archives, Docker or Podman on the nodes",
      .details = "An ARCHIVE is an OCI or Docker archive, or, if there is no such file, the name of "
                 "an image in Docker or else Podman. The image gets the name that it has there.",
+     .dash = CLI_STDIN("ARCHIVE"),
      .examples = "keelson image load shop.tar db.tar\n"
                  "keelson image load shop:1.0\n"
                  "docker save shop:1.0 | keelson image load - --node node1",
@@ -186,6 +187,7 @@ const struct cli_command cli_operation_commands[] = {
     {.name = "support-bundle", .main = support_bundle_main, .cluster = true,
      .arguments = "[NODE]",
      .summary = "Save the support bundle of one node, or of each",
+     .dash = CLI_STDOUT("The FILE of --out"),
      .examples = "keelson support-bundle\n"
                  "keelson support-bundle node1 --out bundle.tar.gz",
      .flags = CLI_FLAGS(
@@ -214,6 +216,7 @@ const struct cli_command cli_operation_commands[] = {
      .arguments = "PLACE PATH FILE",
      .summary = "Save a file, or a directory as a tar archive",
      .details = PLACE,
+     .dash = CLI_STDOUT("FILE"),
      .examples = "keelson files copy pvc/data /config.json config.json",
      .flags = CLI_FLAGS(CLI_NAMESPACE)},
     {.name = "files remove", .main = files_remove_main, .cluster = true,
@@ -229,6 +232,7 @@ const struct cli_command cli_operation_commands[] = {
     {.name = "pcap", .main = pcap_main, .cluster = true,
      .arguments = "NODE FILE",
      .summary = "Capture a node's packets for tcpdump or Wireshark",
+     .dash = CLI_STDOUT("FILE"),
      .examples = "keelson pcap node1 dns.pcap --port 53\n"
                  "keelson pcap node1 - --duration 10s | tcpdump -nr -",
      .manual = "operate/node-tools.md#capture-packets",
@@ -246,6 +250,7 @@ const struct cli_command cli_operation_commands[] = {
     {.name = "rescue config", .main = rescue_config_main, .cluster = true,
      .arguments = "ADDRESS FILE",
      .summary = "Replace the node's keelson.yaml",
+     .dash = CLI_STDIN("With --yes, FILE"),
      .examples = "keelson rescue config 192.0.2.10 node1.yaml",
      .manual = "reference/rescue-port.md",
      .flags = CLI_FLAGS(PIN_FLAG, CLI_YES)},
@@ -259,6 +264,7 @@ const struct cli_command cli_operation_commands[] = {
      .arguments = "ADDRESS FILE", .required = "--pin sha256//BASE64",
      .summary = "Unlock a node whose TPM is cleared or gone",
      .details = "FILE has the recovery passphrase.",
+     .dash = CLI_STDIN("FILE"),
      .examples = "keelson rescue unlock 192.0.2.10 recovery-passphrase.txt --pin \"$PIN\"",
      .manual = "security/encryption-at-rest.md#if-the-tpm-is-missing-or-cleared",
      .flags = CLI_FLAGS(PIN_FLAG, {FLAG_YES, NULL, NULL})},

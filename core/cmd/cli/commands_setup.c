@@ -32,12 +32,14 @@ const struct cli_command cli_setup_commands[] = {
      .details = "The image keeps its ca, name, endpoint, releases and encryption, unless FILE sets "
                 "them or has join. If that removes a CA, the previous file is saved as "
                 "IMAGE.XXXXXXXX.yaml.",
+     .dash = CLI_STDIN("FILE"),
      .examples = "keelson config put --image keelson.img node2.yaml",
      .flags = CLI_FLAGS({FLAG_IMAGE, "IMAGE", "The disk image"})},
     {.name = "config validate", .main = config_validate_main, .report = true,
      .arguments = "FILE...",
      .summary = "Validate each keelson.yaml as a node does",
      .details = "It reports all mistakes at once, but checks a rule between keys only if those are valid.",
+     .dash = CLI_STDIN("FILE"),
      .examples = "keelson config validate node1.yaml node2.yaml"},
     {.name = "config keys", .main = config_keys_main, .report = true,
      .summary = "List the keys of keelson.yaml",
@@ -77,6 +79,7 @@ const struct cli_command cli_setup_commands[] = {
     {.name = "access issue", .main = access_issue_main, .cluster = true,
      .arguments = "USER",
      .summary = "Write USER.kubeconfig with a new key and certificate",
+     .dash = CLI_STDOUT("The FILE of --out"),
      .examples = "keelson access issue alice --admin\n"
                  "keelson access issue bob --group developers --ttl 90d",
      .manual = "operate/access.md",

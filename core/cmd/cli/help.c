@@ -98,6 +98,8 @@ void help_print(FILE *to, const struct cli_command *c)
     fprintf(to, "\nUsage:\n  keelson %s%s%s%s%s%s\n", c->name, arguments ? " " : "",
             arguments ? arguments : "", c->required ? " " : "", c->required ? c->required : "",
             c->flags || c->shared || c->report ? " [FLAG...]" : "");
+    if (c->dash)
+        fprintf(to, "\n%s\n", c->dash);
     print_commands(to, c);
     print_lines(to, "Examples", "", c->examples);
     print_flags(to, c);

@@ -239,7 +239,7 @@ static int transfer(struct exchange *x, struct str body, struct err *err)
         }
         rc = loop_turn(s->loop, 1000);
     }
-    s->outage_began_ms = s->status ? 0 : s->outage_began_ms ?: began_ms;
+    s->outage_began_ms = session_is_unserved(s) ? s->outage_began_ms ?: began_ms : 0;
     url_request_cancel(x->request);
     if (rc < 0)
         return err_set(err, E_INTERNAL, "event loop: %s", err_text(rc));

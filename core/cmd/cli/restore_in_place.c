@@ -287,7 +287,7 @@ static int commit(struct in_place *x, struct err *err)
     const int rc = session_wait(&x->session, RESTORE_MS, is_restored, x, err);
     const bool locked_out =
         rc < 0 && !x->rescue && x->result && (x->session.status == 401 || x->session.status == 403);
-    if (rc < 0 && !x->session.status)
+    if (rc < 0 && session_is_unserved(&x->session))
         return err_wrap(err, rc, "it is unknown whether the state was replaced");
     if (rc < 0 && !locked_out)
         return rc;

@@ -23,7 +23,8 @@ enum {
 
 void session_init(struct session *s, const struct args *a)
 {
-    *s = (struct session){.flags = {.kubeconfig = a->flags[FLAG_KUBECONFIG],
+    *s = (struct session){.command = a->command,
+                          .flags = {.kubeconfig = a->flags[FLAG_KUBECONFIG],
                                     .context = a->flags[FLAG_CONTEXT],
                                     .cluster = a->flags[FLAG_CLUSTER],
                                     .user = a->flags[FLAG_USER],
@@ -125,14 +126,17 @@ int session_open_rescue(struct session *s, const char *address, const char *pin,
 {
     const bool insecure = s->flags.insecure;
     struct http_url url;
+    int rc = 0;
     s->rescue = true;
     s->flags.insecure = false; /* it would drop the CA, which the node needs to see */
     s->flags.server = rescue_url(&s->memory, address);
     if (strchr(address, '/') || http_url_parse(str_of(s->flags.server), &url, NULL) < 0)
-        return err_set(err, E_INVALID, "'%s': expected the node's address, as HOST[:PORT]",
-                       address);
-    int rc = pin ? take_pin(s, pin, err) : 0;
-    if (rc < 0 || (rc = session_open(s, err)) < 0)
+        rc = err_set(err, E_INVALID, "'%s': expected the node's address, as HOST[:PORT]", address);
+    else if (pin)
+        rc = take_pin(s, pin, err);
+    if (rc < 0)
+        return args_point_to_help(s->command, rc, err);
+    if ((rc = session_open(s, err)) < 0)
         return rc;
     s->config.insecure = insecure && !pin;
     if (!s->config.cert_pem.n && !s->config.exec)
@@ -217,6 +221,11 @@ bool session_is_transient(int rc)
     return rc == -E_UNAVAILABLE || rc == -E_TIMEOUT || rc == -E_CLOSED || rc == -E_EOF;
 }
 
+bool session_is_unserved(const struct session *s)
+{
+    return !s->status || (s->status >= 502 && s->status <= 504);
+}
+
 int session_pause(struct session *s, int64_t delay_ms, struct err *err)
 {
     int rc = loop_turn(s->loop, 0);
@@ -231,12 +240,12 @@ static int report_outage(struct session *s, struct err *err)
 {
     const int64_t ms = s->outage_began_ms ? loop_now_ms(s->loop) - s->outage_began_ms : 0;
     const bool gone = s->outage_limit_ms && ms >= s->outage_limit_ms;
+    const char *state = s->status ? "has been unavailable" : "has not responded";
     if (gone && !s->outlasts_outages)
-        return err_wrap(err, -E_UNAVAILABLE, "%s has not responded for %lld seconds",
-                        s->config.server, (long long)ms / 1000);
+        return err_wrap(err, -E_UNAVAILABLE, "%s %s for %lld seconds", s->config.server, state,
+                        (long long)ms / 1000);
     if (ms >= 60 * 1000)
-        progress_update(&s->progress,
-                        "waiting for the API, which has not responded for %lld min: %s",
+        progress_update(&s->progress, "waiting for the API, which %s for %lld min: %s", state,
                         (long long)ms / 60000, err->text);
     else
         progress_update(&s->progress, "waiting for the API: %s", err->text);

@@ -21,12 +21,13 @@
 enum { SESSION_ARENA_BYTES = 1024 * 1024 * 1024 };
 
 struct session {
+    const struct cli_command *command; /* or NULL */
     struct kubeconfig_flags flags;
     int64_t request_timeout_ms; /* 0: none */
     const char *output;         /* --output, or NULL */
     int64_t outage_limit_ms;    /* see session_wait; 0: none */
     bool outlasts_outages;      /* the user limits the waiting with --timeout */
-    int64_t outage_began_ms;    /* since when no request has had a response; 0: the last one had */
+    int64_t outage_began_ms;    /* since when no request was served; 0: the last one was */
     struct arena memory;        /* lives as long as the session */
     struct arena *arena;        /* holds responses: `memory`, or that of a round of session_wait */
     struct kubeconfig config;
@@ -101,13 +102,16 @@ const char *session_path(struct session *s, const char *prefix, const char *name
                          const char *suffix);
 /* Whether the failure may pass by itself, as while a node reboots. */
 bool session_is_transient(int rc);
+/* Whether the last request had no response, or that of a server without quorum or of a proxy
+ * without a server: 502 to 504. */
+bool session_is_unserved(const struct session *s);
 /* The name of the development cluster that the context selects, or NULL. */
 const char *session_dev_cluster(const struct session *s);
 
 int session_pause(struct session *s, int64_t delay_ms, struct err *err) MUST_CHECK;
 /* Calls check until it returns 1, with an arena that is cleared after each call. It returns 0 to be
  * called again, and so does a transient failure, which is shown as progress. timeout_ms: 0 for no
- * limit; -E_TIMEOUT names the last state. Once the server has not responded for outage_limit_ms, it
+ * limit; -E_TIMEOUT names the last state. Once no request was served for outage_limit_ms, it
  * fails with -E_UNAVAILABLE, or with outlasts_outages says so each minute. */
 int session_wait(struct session *s, int64_t timeout_ms,
                  int (*check)(struct session *s, void *ctx, struct err *err), void *ctx,

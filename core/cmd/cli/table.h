@@ -30,6 +30,7 @@ struct cli_command {
     const char *required;  /* for the usage line: flags that the command demands; or NULL */
     const char *summary;
     const char *details;                   /* a paragraph on each line; or NULL */
+    const char *dash;                      /* CLI_STDIN or CLI_STDOUT; or NULL */
     const char *examples;                  /* one on each line */
     const char *manual;                    /* a page below docs/ on each line; or NULL */
     const struct cli_flag *flags, *shared; /* each ended by FLAG_NONE, or NULL */
@@ -41,6 +42,9 @@ struct cli_command {
 };
 
 #define CLI_FLAGS(...) ((const struct cli_flag[]){__VA_ARGS__, {0}})
+/* Where - stands for a file. */
+#define CLI_STDIN(what)  what " may be - for standard input."
+#define CLI_STDOUT(what) what " may be - for standard output."
 /* Flags that mean the same for many commands. */
 #define CLI_YES     {FLAG_YES, NULL, "Do not ask for confirmation"}
 #define CLI_NO_WAIT {FLAG_NO_WAIT, NULL, "Return once the request is accepted"}

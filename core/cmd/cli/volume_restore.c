@@ -395,7 +395,9 @@ int volume_restore_main(const struct args *a)
         if (cstr_eq(*optional[i], ""))
             *optional[i] = NULL;
     int rc = session_open(&s, &err);
-    if (rc == 0 && (rc = describe(s.arena, &r, &err)) == 0)
+    if (rc == 0 && (rc = describe(s.arena, &r, &err)) < 0)
+        rc = args_point_to_help(a->command, rc, &err);
+    if (rc == 0)
         rc = restore_find_targets(&s, &r, &err);
     if (rc == 0 && (rc = restore_resolve(&s, &r, &err)) == 0)
         rc = r.all ? restore_all(&s, &r, &err) : restore_one(&s, &r, &err);

@@ -79,9 +79,11 @@ static int check_new_claim(struct session *s, const struct volume_claim_options 
 {
     struct quantity size;
     if (quantity_parse(str_of(o->size), &size, err) < 0 ||
-        size.nano < quantity_from_i64(1, size.format).nano)
-        return err_set(err, E_INVALID, "--size: %s is not a number of bytes, such as 20Mi or 1Gi",
-                       o->size);
+        size.nano < quantity_from_i64(1, size.format).nano) {
+        err_set(err, E_INVALID, "--size: %s is not a number of bytes, such as 20Mi or 1Gi",
+                o->size);
+        return args_point_to_help(s->command, -E_INVALID, err);
+    }
     const int rc = session_get(s, session_path(s, "/api/v1/namespaces/", ns, ""), NULL, err);
     if (rc == -E_NOT_FOUND)
         return err_set(err, E_NOT_FOUND,

@@ -143,10 +143,17 @@ def a_backup_without_a_file_says_when_it_runs(api: MockAPI) -> None:
 
 
 def a_file_that_is_named_like_a_subcommand_gets_a_note(api: MockAPI) -> None:
-    for word, noted in ("lst", True), ("lsit", True), ("create", True), ("./lst", False), ("daily", False), ("list.backup", False):
+    for word, noted in ("last", True), ("list2", True), ("create", True), ("./lst", False), ("daily", False), ("list.backup", False):
         api.script({})
         assert ("is the file to write" in api.run("backup", word, status=1)) == noted, word
         assert api.requests[-1].target == f"{MACHINE}/backups/now/content", word
+
+
+def a_wrong_value_points_to_the_help_and_keeps_its_exit_status(api: MockAPI) -> None:
+    for name, rest, part in (("logs", "a --rescue --pin b", "--pin"), ("rescue revert", "a/b", "HOST[:PORT]"),
+                             ("volume restore", "data --from daily --time noon", "--time")):
+        said = api.run(*name.split(), *rest.split(), status=1)
+        assert part in said and said.endswith(f"(see keelson help {name})\n"), said
 
 
 def a_wrong_name_leads_to_the_right_ones(api: MockAPI) -> None:
@@ -209,9 +216,12 @@ def health_names_each_problems_object(api: MockAPI) -> None:
 
 
 def a_server_that_has_gone_is_named(api: MockAPI) -> None:
-    api.script({"POST *": DROP})
-    said = api.run("restore", "--in-place", "--from=daily", "--yes", f"--rescue=127.0.0.1:{api.server_port}", "--request-timeout=100ms", status=1)
-    assert f"keelson: {api.url} has not responded for" in said, said
+    no_quorum = failure(503, "no quorum")
+    for responses, expected in ((DROP, f"{api.url} has not responded for"), (no_quorum, f"{api.url} has been unavailable for"),
+                                (({}, {}, no_quorum), f"it is unknown whether the state was replaced: {api.url} has been unavailable for")):
+        api.script({"POST *": responses})
+        said = api.run("restore", "--in-place", "--from=daily", "--yes", f"--rescue=127.0.0.1:{api.server_port}", "--request-timeout=1s", status=1)
+        assert f"keelson: {expected}" in said, said
     api.script(cluster(nodes=(*[DROP] * 6, items(node("a")))))  # With --timeout, the user decides how long to wait.
     assert "is healthy" in api.run("health", "--wait", "--timeout=0", "--request-timeout=500ms")
 
@@ -247,7 +257,8 @@ if __name__ == "__main__":
     with tempfile.TemporaryDirectory(prefix="keelson-reports-") as scratch:
         sys.exit(steps.run([each_report_prints_json_and_yaml, a_failed_report_keeps_its_exit_status, lists_are_tables,
                             a_static_volume_has_the_nodes_of_its_affinity, a_backup_without_a_file_says_when_it_runs,
-                            a_file_that_is_named_like_a_subcommand_gets_a_note, a_wrong_name_leads_to_the_right_ones, sizes_have_the_fitting_unit,
+                            a_file_that_is_named_like_a_subcommand_gets_a_note, a_wrong_name_leads_to_the_right_ones,
+                            a_wrong_value_points_to_the_help_and_keeps_its_exit_status, sizes_have_the_fitting_unit,
                             habits_make_the_same_requests, health_says_a_note_once, health_names_each_problems_object,
                             a_server_that_has_gone_is_named, a_silent_node_of_a_development_cluster_may_be_stopped,
                             a_late_response_is_announced], MockAPI(Path(scratch))))
