@@ -1,11 +1,6 @@
 // The web console: a client of the public API that has only the user's rights.
-import "@xterm/xterm/css/xterm.css";
-import "./styles/base.css";
-import "./styles/layout.css";
-import "./styles/components.css";
-import "./styles/table.css";
-import "./styles/views.css";
 import { render, type VNode } from "preact";
+import { updateInBatch } from "./api/batch";
 import { token } from "./api/client";
 import { logInByLink, logInByRedirect, shareLoginWithTabs } from "./api/session";
 import { useStore } from "./store";
@@ -22,5 +17,8 @@ void logInByLink()
   .then(logInByRedirect)
   .then(() => {
     shareLoginWithTabs();
-    render(<App />, document.getElementById("app") as HTMLElement);
+    // Rendering starts the requests. If they are fast, the page is laid out once, with its data.
+    const root = document.createElement("div");
+    render(<App />, root);
+    updateInBatch(() => document.body.append(root));
   });

@@ -12,7 +12,6 @@ import http.client
 import itertools
 import json
 import os
-import re
 import resource
 import signal
 import socket
@@ -246,11 +245,8 @@ def unsent_bytes(fill: Fill) -> None:
 
 
 def console_files(fill: Fill) -> None:
-    def read(name: str) -> bytes:
-        return response(send("", "/ui/" + name), 200).read()
-    largest = max(set(re.findall(r'"\./([\w-]+\.js)"', read("main.js").decode())), key=lambda name: len(read(name)))
-    fill(lambda: streams(100, "", "/ui/" + largest))
-    read(largest)
+    fill(lambda: streams(100, "", "/ui/main.js"))
+    response(send("", "/ui/main.js"), 200).read()
 
 
 def queues(_: Fill) -> None:

@@ -80,7 +80,21 @@ def check_first_view(page: Page) -> None:
     page.driver.refresh()
     page.settle()
     files = dict(page.run(r"return performance.getEntries().filter(e => /\.(js|css)$/.test(e.name)).map(e => [e.name, e.encodedBodySize])"))
-    expect(len(files) == 3 and all(files.values()) and sum(files.values()) <= FIRST_VIEW_BYTES, files)
+    expect(len(files) == 2 and all(files.values()) and sum(files.values()) <= FIRST_VIEW_BYTES, files)
+
+
+def a_slow_response_does_not_hold_back_the_page(_: Shop, page: Page) -> None:
+    hold = page.driver.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": """{
+        const real = fetch, released = new Promise(done => window.release = done);
+        window.fetch = (path, options) => path.startsWith('/health-report') ? released.then(() => real(path, options)) : real(path, options) }"""})
+    page.go("")
+    page.driver.refresh()
+    page.driver.execute_cdp_cmd("Page.removeScriptToEvaluateOnNewDocument", hold)
+    page.shows("Nodes 3 of 3 ready", at=".tiles")
+    page.shows("kubernetes-admin", at=".user")
+    page.shows(at="[aria-label=Problems] [aria-busy=true]")
+    page.run("release()")
+    page.settle()
 
 
 def the_broken_link_of_each_route_is_marked(shop: Shop, page: Page) -> None:
@@ -207,7 +221,8 @@ def the_cluster_workloads_and_pods_have_graphs(shop: Shop, page: Page) -> None:
     page.picture("usage")
 
 
-STEPS = [the_first_view_loads_only_what_it_shows, each_broken_application_has_one_row_with_its_root_cause,
+STEPS = [the_first_view_loads_only_what_it_shows, a_slow_response_does_not_hold_back_the_page,
+         each_broken_application_has_one_row_with_its_root_cause,
          the_overview_says_what_is_wrong_since_when_and_why, the_broken_link_of_each_route_is_marked, a_long_list_is_paged_filtered_sorted_and_live,
          details_show_secret_values_on_request_and_only_own_events, the_log_of_a_pod_that_is_initializing_is_that_of_its_init_container,
          every_view_loads_and_fits_a_phone, a_node_shows_graphs_hardware_and_its_log, pods_events_volumes_and_costs_are_shown,

@@ -1,5 +1,6 @@
 // Requests to the API server that served this page.
 import { Store, tabStore } from "../store";
+import { batched } from "./batch";
 
 export const token = tabStore("keelson.token");
 /** Why the login page is shown, if the user did not choose it. */
@@ -123,8 +124,8 @@ export async function request(path: string, options: RequestOptions = {}): Promi
   throw await responseError(response);
 }
 
-export async function requestJson<T>(path: string, options?: RequestOptions): Promise<T> {
-  return (await request(path, options)).json();
+export function requestJson<T>(path: string, options?: RequestOptions): Promise<T> {
+  return batched(async () => (await request(path, options)).json());
 }
 
 export async function requestText(path: string, options?: RequestOptions): Promise<string> {

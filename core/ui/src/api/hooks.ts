@@ -1,6 +1,7 @@
 // API data for components.
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { Store, useStore } from "../store";
+import { batched, updateInBatch } from "./batch";
 import { type ApiError, now, request, sleep, toApiError, token, warningsOf } from "./client";
 import { Informer, type Selection, type Snapshot } from "./informer";
 import type { Resource } from "./resources";
@@ -66,7 +67,8 @@ export function useLoad<T>(key: string, load: (signal: AbortSignal) => Promise<T
           error = toApiError(thrown);
           if (!error.transient) data = undefined;
         }
-        if (!signal.aborted) setState({ key, data, error });
+        const loaded = { key, data, error };
+        updateInBatch(() => signal.aborted || setState(loaded));
         if (!everyMs && !error?.transient) return;
         await sleep(error?.transient ? RETRY_MS : everyMs);
         while (document.hidden && !signal.aborted) await sleep(500);
@@ -81,10 +83,11 @@ export function useLoad<T>(key: string, load: (signal: AbortSignal) => Promise<T
 export function usePoll<T>(path: string, everyMs = 15_000): Loaded<T> & { warnings?: string[] } {
   const { data, ...rest } = useLoad(
     path,
-    async (signal) => {
-      const response = await request(path, { signal });
-      return { body: (await response.json()) as T, warnings: warningsOf(response) };
-    },
+    (signal) =>
+      batched(async () => {
+        const response = await request(path, { signal });
+        return { body: (await response.json()) as T, warnings: warningsOf(response) };
+      }),
     everyMs,
   );
   return { ...rest, data: data?.body, warnings: data?.warnings };

@@ -1,5 +1,6 @@
 // A live copy of a list or of one object: reads it, watches it, and recovers from lost connections.
 import { Store } from "../store";
+import { updateInBatch } from "./batch";
 import { ApiError, readStream, request, requestJson, sleep, toApiError } from "./client";
 import { pathOf, type Resource } from "./resources";
 import type { KubeObject } from "./types";
@@ -43,13 +44,6 @@ export function keyOf({ metadata }: KubeObject): string {
   return `${metadata.namespace ?? ""}/${metadata.name}`;
 }
 
-const unpublished = new Map<Informer, Snapshot<KubeObject>>();
-
-function publishAll(): void {
-  for (const [informer, snapshot] of unpublished) informer.set(snapshot);
-  unpublished.clear();
-}
-
 export class Informer extends Store<Snapshot<KubeObject>> {
   private objects = new Map<string, KubeObject>();
   private state: Omit<Snapshot<KubeObject>, "items"> = { loading: true };
@@ -73,9 +67,8 @@ export class Informer extends Store<Snapshot<KubeObject>> {
     clearTimeout(this.publishTimer);
     this.publishTimer = 0;
     Object.assign(this.state, change);
-    // Responses that arrive together cause one rendering.
-    if (!unpublished.size) setTimeout(publishAll);
-    unpublished.set(this, { ...this.state, items: [...this.objects.values()] });
+    const snapshot = { ...this.state, items: [...this.objects.values()] };
+    updateInBatch(() => this.set(snapshot));
   }
 
   private publishSoon(): void {

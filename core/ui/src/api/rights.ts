@@ -1,6 +1,7 @@
 // What the user may do, so that the console offers nothing else. The API still decides each request.
 import { groupOf } from "../router";
 import { Store, useStore } from "../store";
+import { updateInBatch } from "./batch";
 import { requestJson, token } from "./client";
 import type { Resource } from "./resources";
 
@@ -71,7 +72,11 @@ function verdictOn(wanted: Right): boolean | undefined {
     asked.set(key, Date.now());
     void review(wanted)
       .catch(() => true)
-      .then((allowed) => bearer === token.value && verdicts.set(new Map(verdicts.value).set(key, allowed)));
+      .then((allowed) =>
+        updateInBatch(
+          () => bearer === token.value && verdicts.set(new Map(verdicts.value).set(key, allowed)),
+        ),
+      );
   }
   return verdicts.value.get(key);
 }

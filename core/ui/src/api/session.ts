@@ -19,20 +19,33 @@ const ECDSA = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 /** "UNTIL ENDS_MS": how long this login could be remembered, and when the offer ends. Or "". */
 export const rememberOffer = tabStore("keelson.offer");
 
-token.subscribe(() => rememberOffer.set(""));
+/** The name of the token's user, once it is known. */
+const knownUser = tabStore("keelson.user");
+
+token.subscribe(() => {
+  rememberOffer.set("");
+  knownUser.set("");
+});
 
 interface Session {
   token: string;
   rememberUntil?: string;
 }
 
-export async function userName(bearer = token.value): Promise<string> {
+async function userName(bearer: string): Promise<string> {
   const review = await requestJson<{ status: { userInfo: { username: string } } }>(IDENTITY_PATH, {
     method: "POST",
     bearer,
     body: {},
   });
   return review.status.userInfo.username;
+}
+
+export async function currentUser(): Promise<string> {
+  const bearer = token.value;
+  const name = knownUser.value || (await userName(bearer));
+  if (bearer === token.value) knownUser.set(name);
+  return name;
 }
 
 /** All namespaces, unless the user may not see them. Then the best guess at their own. */

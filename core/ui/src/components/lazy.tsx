@@ -1,4 +1,4 @@
-// Components that are downloaded on first use. Each imports views/pages.ts, which imports the shell, so
+// Components that are downloaded on first use. Each imports views/pages.ts, which imports main.tsx, so
 // that the bundler puts shared code into those two files instead of one for each combination of users.
 import type { FunctionComponent } from "preact";
 import { useLoad } from "../api/hooks";

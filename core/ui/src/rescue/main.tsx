@@ -1,14 +1,9 @@
 // The page of the rescue port.
-import "../styles/base.css";
-import "../styles/layout.css";
-import "../styles/components.css";
-import "../styles/table.css";
-import "../setup/setup.css";
-import "./rescue.css";
 import { render, type VNode } from "preact";
 import { useState } from "preact/hooks";
 import { useLoad, useTask } from "../api/hooks";
 import { Failure, Notice, Page, Placeholder } from "../components/basics";
+import { Brand } from "../components/brand";
 import { Field } from "../setup/fields";
 import { useStore } from "../store";
 import { Backups } from "./backups";
@@ -104,9 +99,7 @@ function App(): VNode {
   const current = useStore(session);
   return (
     <main class={current ? "setup wide" : "setup"}>
-      <span class="brand">
-        <img src="icon.svg" alt="" /> Keelson
-      </span>
+      <Brand />
       {current ? <Node /> : <Login />}
     </main>
   );

@@ -1,12 +1,9 @@
 // The installer's setup page.
-import "../styles/base.css";
-import "../styles/layout.css";
-import "../styles/components.css";
-import "./setup.css";
 import { render, type VNode } from "preact";
 import { useState } from "preact/hooks";
 import { useTask } from "../api/hooks";
 import { Failure, Notice, Page } from "../components/basics";
+import { Brand } from "../components/brand";
 import { useStore } from "../store";
 import { logIn, type Plan, session, sessionMessage } from "./client";
 import { Field } from "./fields";
@@ -64,9 +61,7 @@ function App(): VNode {
   const current = useStore(session);
   return (
     <main class="setup">
-      <span class="brand">
-        <img src="icon.svg" alt="" /> Keelson
-      </span>
+      <Brand />
       {current ? <Steps /> : <Code />}
     </main>
   );

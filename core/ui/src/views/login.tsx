@@ -5,6 +5,7 @@ import { useLoad, useTask } from "../api/hooks";
 import { findProvider, redirectToProvider } from "../api/oidc";
 import { logInByKey, logInByText } from "../api/session";
 import { Failure, LoadErrors, Notice, Page } from "../components/basics";
+import { Brand } from "../components/brand";
 import { useStore } from "../store";
 
 export function Login(): VNode | null {
@@ -24,9 +25,7 @@ export function Login(): VNode | null {
   if (byKey.loading && patience.loading) return null;
   return (
     <main class="login card stack">
-      <span class="brand">
-        <img src="icon.svg" alt="" /> Keelson
-      </span>
+      <Brand />
       <Page title="Log in">
         {message && <Notice severity="warning">{message}</Notice>}
         <LoadErrors sources={[byKey, providers]} />

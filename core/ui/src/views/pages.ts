@@ -1,5 +1,5 @@
 // All that the overview does not need, and that uses no large library. One file compresses better than many.
-import "./shell"; // see components/lazy.tsx
+import "../main"; // see components/lazy.tsx
 
 export { default as Chart } from "../components/chart";
 export { default as Backups } from "./backups";

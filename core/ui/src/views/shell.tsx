@@ -4,8 +4,9 @@ import { useErrorBoundary, useLayoutEffect, useRef, useState } from "preact/hook
 import { outage, useHealthChecks } from "../api/health";
 import { useLoad, useNow, useTask, useWatch } from "../api/hooks";
 import { namespaces } from "../api/resources";
-import { logOut, rememberBrowser, rememberOffer, userName } from "../api/session";
+import { currentUser, logOut, rememberBrowser, rememberOffer } from "../api/session";
 import { Age, Failure, Notice, Page, Select } from "../components/basics";
+import { Brand } from "../components/brand";
 import { Action, Confirm } from "../components/dialog";
 import { drafts, dropDraft } from "../model/drafts";
 import { href, objectHref, route, selectedNamespace } from "../router";
@@ -121,7 +122,7 @@ function Content({ segments }: { segments: string[] }): VNode {
 
 export function Shell(): VNode {
   const segments = useStore(route);
-  const user = useLoad("", () => userName());
+  const user = useLoad("", currentUser);
   const main = useRef<HTMLElement>(null);
   const page = segments.slice(0, 5).join("/"); // without an object's tab
   const namespace = useStore(selectedNamespace);
@@ -140,9 +141,7 @@ export function Shell(): VNode {
         <button type="button" class="skip" onClick={() => main.current?.focus()}>
           Skip to content
         </button>
-        <span class="brand">
-          <img src="icon.svg" alt="" /> Keelson
-        </span>
+        <Brand />
         <button
           type="button"
           class="fold"
