@@ -7,6 +7,18 @@ from page import Page
 from pods import same
 from shop import Shop
 
+# The object changes just before the dry run and the update, but its spec does not, as during a rollout.
+OVERTAKE_PUTS = """const real = fetch, seen = new Set();
+    window.fetch = async (path, options) => {
+        const overtaken = path.includes('dryRun') ? 'dry run' : 'apply';
+        if (options.method === 'PUT' && !seen.has(overtaken)) {
+            if (seen.add(overtaken).size === 2) window.fetch = real;
+            await real(path.split('?')[0], {method: 'PATCH', body: JSON.stringify({metadata: {annotations: {overtaken}}}),
+                headers: {Authorization: options.headers.get('Authorization'), 'Content-Type': 'application/merge-patch+json'}});
+        }
+        return real(path, options);
+    }"""
+
 
 def every_key_that_can_change_has_a_field_and_its_help(shop: Shop, page: Page) -> None:
     page.go("settings")
@@ -57,7 +69,9 @@ def a_setting_is_tried_rolled_out_and_removed(shop: Shop, page: Page) -> None:
     shop.patch("nodeconfiguration/node-node3", spec={"config": {"pods": {"max_pods": 78}}})
     page.shows("Someone else has changed pods.max_pods", "78", at=".changes")
     same(page.offers("Dry run", "Apply"), ["Dry run"])
+    page.run(OVERTAKE_PUTS)
     apply()
+    same(shop.get("nodeconfiguration/node-node3")["metadata"]["annotations"], {"overtaken": "apply"})
     same(shop.get("nodeconfiguration/node-node3")["spec"]["config"], {"node": {"labels": {"disk": "ssd"}}})
     page.shows("(the default)", "pods.max_pods", at=".setting")
     page.shows("Applied", at="[aria-label=Rollout]")

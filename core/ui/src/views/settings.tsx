@@ -2,7 +2,7 @@
 import "./pages"; // see components/lazy.tsx
 import type { ComponentChildren, VNode } from "preact";
 import { useId, useState } from "preact/hooks";
-import { ApiError, request, requestJson, warningsOf } from "../api/client";
+import { ApiError, request, requestJson, toApiError, warningsOf } from "../api/client";
 import { useLoad, useTask, useWatch } from "../api/hooks";
 import type { Configuration, NodeMachine, Setting } from "../api/machine-types";
 import { configurations, machines, pathOf } from "../api/resources";
@@ -158,6 +158,24 @@ function inTermsOfKeys(error: ApiError): never {
   throw lines.length ? new ApiError(error.code, lines.join("\n")) : error;
 }
 
+const MAX_ATTEMPTS = 5;
+
+/** The status changes throughout a rollout. Only another spec is a conflict for the user. */
+async function replaceSpec(stored: Configuration, spec: object, dryRun?: string): Promise<Response> {
+  const path = pathOf(configurations, stored.metadata);
+  let { metadata } = stored;
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await request(path, { method: "PUT", query: { dryRun }, body: { metadata, spec } });
+    } catch (error) {
+      if (toApiError(error).code !== 409 || attempt === MAX_ATTEMPTS) throw error;
+      ({ metadata } = await requestJson<Configuration>(path));
+      if (metadata.uid !== stored.metadata.uid || metadata.generation !== stored.metadata.generation)
+        throw error;
+    }
+  }
+}
+
 interface FormProps {
   keys: Key[];
   /** "" for all nodes. */
@@ -196,15 +214,11 @@ function SettingsForm({ keys, nodeName, nodes, stored }: FormProps): VNode {
       nodeName: nodeName || undefined,
       config: applyEdits(stored?.spec.config, keys, edits),
     };
-    const metadata = stored?.metadata ?? { name: nodeName ? `node-${nodeName}` : "all-nodes" };
-    const method = stored ? "PUT" : "POST";
-    return warningsOf(
-      await request(pathOf(configurations, stored?.metadata), {
-        method,
-        query: { dryRun },
-        body: { metadata, spec },
-      }).catch(inTermsOfKeys),
-    );
+    const metadata = { name: nodeName ? `node-${nodeName}` : "all-nodes" };
+    const response = stored
+      ? replaceSpec(stored, spec, dryRun)
+      : request(pathOf(configurations), { method: "POST", query: { dryRun }, body: { metadata, spec } });
+    return warningsOf(await response.catch(inTermsOfKeys));
   };
   const apply = async (): Promise<void> => {
     setApplied(await send());
