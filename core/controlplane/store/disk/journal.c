@@ -11,6 +11,10 @@
 #include "controlplane/store/disk/format.h"
 #include "controlplane/store/disk/journal_int.h"
 
+enum { PAGE_BYTES = 4096 };
+
+/* Larger writes make larger folios, and each commit dirties a whole one. */
+static const char zeros[PAGE_BYTES];
 static const char magic[8] = {'K', 'E', 'E', 'L', 'L', 'O', 'G', '1'};
 
 void journal_segment_name(char name[JOURNAL_NAME_MAX], uint64_t first_sequence)
@@ -183,19 +187,51 @@ static int make_room(struct journal *j, uint64_t bytes, struct err *err)
     return rc ? err_set(err, -rc, "%s", new_err.text) : 0;
 }
 
-/* A frame in j->frame with its heads still to be filled in. */
-static int frame_build(struct journal *j, struct raft_entry *const *entries, size_t count)
+static size_t frame_heads(const struct journal *j, size_t count)
 {
-    static const char zeros[FRAME_HEAD + SEAL_HEAD];
+    return FRAME_HEAD + (j->seal && count ? SEAL_HEAD : 0);
+}
+
+static uint64_t frame_size(const struct journal *j, struct raft_entry *const *entries, size_t count)
+{
+    uint64_t bytes = frame_heads(j, count);
+    for (size_t i = 0; i < count; i++)
+        bytes += ENTRY_HEAD + frame_align(entries[i]->size);
+    return bytes;
+}
+
+/* The rest of the page behind a frame of that size, if another such frame would not fit there. That
+ * one would write two pages, which costs more than the filler. */
+static size_t filler_size(const struct journal *j, uint64_t bytes)
+{
+    const uint64_t end = j->at + bytes, rest = -end % PAGE_BYTES;
+    if (bytes > PAGE_BYTES / 2 || rest >= bytes || rest < ENTRY_HEAD || end + rest > j->segment_bytes)
+        return 0;
+    return (size_t)rest;
+}
+
+static void entry_head_append(struct buf *frame, const struct raft_entry *e, enum raft_entry_kind kind,
+                              uint32_t size)
+{
+    char head[ENTRY_HEAD] = {(char)kind};
+    put_u32(head + 4, size);
+    put_u64(head + 8, e->index);
+    put_u64(head + 16, e->term);
+    buf_append(frame, head, ENTRY_HEAD);
+}
+
+/* A frame in j->frame with its heads still to be filled in. */
+static int frame_build(struct journal *j, struct raft_entry *const *entries, size_t count, size_t filler)
+{
     buf_clear(&j->frame);
-    buf_append(&j->frame, zeros, FRAME_HEAD + (j->seal && count ? SEAL_HEAD : 0));
+    buf_append(&j->frame, zeros, frame_heads(j, count));
+    if (filler) {
+        entry_head_append(&j->frame, entries[0], RAFT_ENTRY_NOOP, (uint32_t)filler - ENTRY_HEAD);
+        buf_append(&j->frame, zeros, filler - ENTRY_HEAD);
+    }
     for (size_t i = 0; i < count; i++) {
         const struct raft_entry *e = entries[i];
-        char head[ENTRY_HEAD] = {(char)e->kind};
-        put_u32(head + 4, e->size);
-        put_u64(head + 8, e->index);
-        put_u64(head + 16, e->term);
-        buf_append(&j->frame, head, ENTRY_HEAD);
+        entry_head_append(&j->frame, e, e->kind, e->size);
         buf_append(&j->frame, e->bytes, e->size);
         buf_append(&j->frame, zeros, frame_align(e->size) - e->size);
     }
@@ -206,7 +242,6 @@ static int frame_build(struct journal *j, struct raft_entry *const *entries, siz
  * mark its place. */
 static int zero_ahead(struct journal *j, uint64_t end)
 {
-    static const char zeros[4096]; /* larger writes make larger folios, and each commit dirties a whole one */
     uint64_t least = end + FRAME_HEAD, to = end + JOURNAL_ZERO_BYTES;
     if (least <= j->zeroed_to)
         return 0;
@@ -265,12 +300,13 @@ int journal_append(struct journal *j, struct raft_entry *const *entries, size_t 
                    struct err *err)
 {
     ASSERT(count > 0);
-    int rc = frame_build(j, entries, count);
-    if (rc)
-        return err_set(err, -rc, "store log: %s", err_text(rc));
-    rc = make_room(j, buf_len(&j->frame), err);
+    const uint64_t bytes = frame_size(j, entries, count);
+    int rc = make_room(j, bytes, err);
     if (rc)
         return rc;
+    rc = frame_build(j, entries, count, filler_size(j, bytes));
+    if (rc)
+        return err_set(err, -rc, "store log: %s", err_text(rc));
     rc = frame_write(j, err);
     if (rc)
         return rc;
@@ -299,7 +335,7 @@ int journal_mark(struct journal *j, struct err *err)
     /* Only inside what is written anyway; a missing mark proves nothing. */
     if (j->at + FRAME_HEAD > j->zeroed_to)
         return 0;
-    if (frame_build(j, NULL, 0))
+    if (frame_build(j, NULL, 0, 0))
         return 0;
     return frame_write(j, err);
 }

@@ -12,7 +12,9 @@
  * tells a torn frame as ever; one with a good checksum that does not open was altered, or its key is
  * not here: it refuses to open, at the tail too. A log that was plain is sealed from a new segment on.
  *
- * A payload is entries: u8 kind, 3 zero, u32 size, u64 index, u64 term, bytes, padded to 8. An
+ * A payload is entries: u8 kind, 3 zero, u32 size, u64 index, u64 term, bytes, padded to 8. An entry
+ * replaces those of its index and after. So a small frame can be filled up to the end of its page by a
+ * no-op that precedes its first entry and has that one's index; the next frame then takes one page. An
  * empty payload is a mark: written after a frame is durable, it proves that; the next frame takes
  * its place and its sequence. A mark costs a page, like a frame, so a store writes one only when its
  * log has been quiet for a while, and when it closes.

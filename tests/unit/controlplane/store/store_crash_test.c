@@ -415,12 +415,13 @@ static void a_missing_file_is_refused(void **state)
     }
 }
 
-static uint64_t writes;
+static uint64_t writes, pages;
 static struct disk_ops plain_ops;
 
 static int counted_write(void *ctx, struct disk_file *f, uint64_t at, const void *p, size_t n)
 {
     writes++;
+    pages += (at + n - 1) / 4096 - at / 4096 + 1;
     return plain_ops.write(ctx, f, at, p, n);
 }
 
@@ -431,25 +432,34 @@ static void put_and_wait(struct sim_node *node, const char *value, int64_t secon
     node_settle(node);
 }
 
-/* Each write after the sync would dirty a page that the kernel writes once more. */
-static void a_commit_every_ten_seconds_is_one_write(void **state)
+/* As an idle node renews its Lease. A write after the sync would be one more page, too. */
+static void a_small_commit_every_ten_seconds_writes_one_page(void **state)
 {
     (void)state;
+    enum { RENEWALS = 30 };
+    char lease[1000] = "";
     struct script s;
+    memset(lease, 'x', sizeof lease - 1);
     script_init(&s, 1);
+    s.node.options.segment_bytes = s.node.options.snapshot_after_bytes = 1024 * 1024;
     struct disk disk = sim_disk_port(s.disk);
     struct disk_ops ops = plain_ops = *disk.ops;
     ops.write = counted_write;
     assert_int_equal(node_open(&s.node, (struct disk){&ops, disk.ctx}), 0);
-    put_and_wait(&s.node, "first", 10);
-    writes = 0;
-    for (int i = 0; i < 10; i++)
-        put_and_wait(&s.node, "renewed", 10);
-    assert_int_equal(writes, 10);
+    put_and_wait(&s.node, lease, 10);
+    writes = pages = 0;
+    for (int i = 0; i < RENEWALS; i++)
+        put_and_wait(&s.node, lease, 10);
+    assert_int_equal(writes, RENEWALS);
+    assert_int_equal(pages, RENEWALS);
     put_and_wait(&s.node, "last", 20);
     sim_clock.passed_ns += 100ll * 1000 * 1000 * 1000;
     node_settle(&s.node);
-    assert_int_equal(writes, 12); /* a quiet log is marked once */
+    assert_int_equal(writes, RENEWALS + 2); /* a quiet log is marked once */
+    const int64_t revision = store_revision(s.node.store);
+    node_close(&s.node);
+    assert_int_equal(node_open(&s.node, disk), 0);
+    assert_int_equal(store_revision(s.node.store), revision);
     node_close(&s.node);
     script_done(&s);
 }
@@ -492,7 +502,7 @@ int main(void)
         cmocka_unit_test(a_lost_write_is_never_taken_for_data),
         cmocka_unit_test(each_flipped_byte_is_refused_or_harmless),
         cmocka_unit_test(a_missing_file_is_refused),
-        cmocka_unit_test(a_commit_every_ten_seconds_is_one_write),
+        cmocka_unit_test(a_small_commit_every_ten_seconds_writes_one_page),
         cmocka_unit_test(damage_to_the_last_frame_of_a_quiet_log_is_refused),
     };
     int failed = cmocka_run_group_tests(tests, NULL, NULL);
