@@ -7,6 +7,7 @@
 
 #include <string.h>
 
+#include "controlplane/store/disk/format.h"
 #include "lib/base/assert.h"
 
 enum {
@@ -15,10 +16,7 @@ enum {
     MOVED_MATCH_MIN = 16, /* a shorter one elsewhere is not worth losing the distance */
 };
 
-struct step {
-    uint16_t literal, size, from;
-};
-_Static_assert(sizeof(struct step) == DELTA_STEP_BYTES, "steps have no padding");
+enum { SHORT_HEAD_BYTES = 3, LONG_HEAD = UINT8_MAX };
 
 struct match {
     size_t at, from, size; /* at: in the text; from: in the base */
@@ -26,7 +24,8 @@ struct match {
 
 struct encoder {
     struct str base, text;
-    size_t done; /* bytes of the text that steps cover */
+    size_t done;   /* bytes of the text that steps cover */
+    size_t behind; /* the end of the previous match in the base */
     char *delta;
     size_t size, room;
     uint16_t index[1 << INDEX_BITS]; /* offsets in the base */
@@ -67,13 +66,22 @@ static inline struct match match_at(const struct encoder *e, size_t at, size_t f
 
 static bool add_step(struct encoder *e, struct match m)
 {
-    const struct step step = {(uint16_t)(m.at - e->done), (uint16_t)m.size, (uint16_t)m.from};
-    if (sizeof step + step.literal > e->room - e->size)
+    const size_t literal = m.at - e->done;
+    const bool is_short = literal < LONG_HEAD && m.from == e->behind + literal;
+    const size_t head_size = is_short ? SHORT_HEAD_BYTES : DELTA_STEP_BYTES;
+    if (head_size + literal > e->room - e->size)
         return false;
-    memcpy(e->delta + e->size, &step, sizeof step);
-    memcpy(e->delta + e->size + sizeof step, e->text.p + e->done, step.literal);
-    e->size += sizeof step + step.literal;
+    char *head = e->delta + e->size;
+    head[0] = (char)(is_short ? literal : LONG_HEAD);
+    put_u16(head + 1, (uint16_t)m.size);
+    if (!is_short) {
+        put_u16(head + 3, (uint16_t)literal);
+        put_u16(head + 5, (uint16_t)m.from);
+    }
+    memcpy(head + head_size, e->text.p + e->done, literal);
+    e->size += head_size + literal;
     e->done = m.at + m.size;
+    e->behind = m.from + m.size;
     return true;
 }
 
@@ -85,9 +93,8 @@ size_t delta_encode(struct str base, struct str text, char *delta, size_t room)
         return add_step(&e, (struct match){.size = text.n}) ? e.size : 0;
     for (size_t from = 0; from + WORD <= base.n; from += WORD)
         e.index[slot_of(base.p + from)] = (uint16_t)from;
-    size_t behind = 0; /* the end of the previous match in the base */
     for (size_t at = 0; at + WORD <= text.n && at - e.done <= room;) {
-        struct match m = match_at(&e, at, behind + (at - e.done));
+        struct match m = match_at(&e, at, e.behind + (at - e.done));
         if (!m.size &&
             (m = match_at(&e, at, e.index[slot_of(text.p + at)])).size < MOVED_MATCH_MIN) {
             at++;
@@ -95,30 +102,34 @@ size_t delta_encode(struct str base, struct str text, char *delta, size_t room)
         }
         if (!add_step(&e, m))
             return 0;
-        behind = m.from + m.size;
         at = e.done;
     }
     return e.done == text.n || add_step(&e, (struct match){.at = text.n}) ? e.size : 0;
 }
 
-void delta_next(struct str base, struct str *delta, struct str ret_pieces[2])
+void delta_next(struct delta_reader *r, struct str ret_pieces[2])
 {
-    struct step step;
-    ASSERT(delta->n >= sizeof step);
-    memcpy(&step, delta->p, sizeof step);
-    const size_t size = sizeof step + step.literal;
-    ASSERT(size <= delta->n && (size_t)step.from + step.size <= base.n);
-    ret_pieces[0] = str_make(delta->p + sizeof step, step.literal);
-    ret_pieces[1] = str_make(base.p + step.from, step.size);
-    *delta = str_make(delta->p + size, delta->n - size);
+    const char *head = r->delta.p;
+    ASSERT(r->delta.n >= SHORT_HEAD_BYTES);
+    const bool is_short = (uint8_t)head[0] != LONG_HEAD;
+    const size_t head_size = is_short ? SHORT_HEAD_BYTES : DELTA_STEP_BYTES;
+    ASSERT(r->delta.n >= head_size);
+    const size_t size = get_u16(head + 1);
+    const size_t literal = is_short ? (uint8_t)head[0] : get_u16(head + 3);
+    const size_t from = is_short ? r->behind + literal : get_u16(head + 5);
+    ASSERT(head_size + literal <= r->delta.n && from + size <= r->base.n);
+    ret_pieces[0] = str_make(head + head_size, literal);
+    ret_pieces[1] = str_make(r->base.p + from, size);
+    r->delta = str_make(head + head_size + literal, r->delta.n - head_size - literal);
+    r->behind = from + size;
 }
 
 void delta_decode(struct str base, struct str delta, char *text, size_t size)
 {
     size_t at = 0;
-    while (delta.n) {
+    for (struct delta_reader r = {.base = base, .delta = delta}; r.delta.n;) {
         struct str pieces[2];
-        delta_next(base, &delta, pieces);
+        delta_next(&r, pieces);
         ASSERT(pieces[0].n + pieces[1].n <= size - at);
         memcpy(text + at, pieces[0].p, pieces[0].n);
         memcpy(text + at + pieces[0].n, pieces[1].p, pieces[1].n);

@@ -131,8 +131,9 @@ int64_t store_value_hash(const struct store_value *v)
     if (!v->delta_size)
         return store_hash(store_value_bytes(v));
     uint64_t h = HASH_START;
-    for (struct str delta = delta_of(v), pieces[2]; delta.n;) {
-        delta_next(base_of(v), &delta, pieces);
+    for (struct delta_reader r = {.base = base_of(v), .delta = delta_of(v)}; r.delta.n;) {
+        struct str pieces[2];
+        delta_next(&r, pieces);
         h = hash_add(hash_add(h, pieces[0]), pieces[1]);
     }
     return hash_end(h);

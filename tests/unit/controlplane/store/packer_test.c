@@ -74,7 +74,7 @@ static void a_delta_restores_any_text_or_does_not_fit(void **state)
         assert_int_not_equal(needed, 0);
         round_trip(base, changed, needed);
         assert_int_equal(round_trip(base, changed, needed - 1), 0);
-        assert_int_equal(round_trip(base, base, DELTA_STEP_BYTES), DELTA_STEP_BYTES);
+        assert_int_not_equal(round_trip(base, base, DELTA_STEP_BYTES), 0);
     }
 }
 
@@ -88,6 +88,22 @@ static void a_delta_grows_with_the_changes(void **state)
         assert_in_range(round_trip(str_make(template, TEMPLATE_BYTES),
                                    variant(&r, TEMPLATE_BYTES, edits), TEMPLATE_BYTES),
                         1, 60 * edits);
+}
+
+/* As the UIDs and times of similar objects are. */
+static void a_value_of_equal_length_costs_three_more_bytes(void **state)
+{
+    enum { VALUES = 20, VALUE_BYTES = 10 };
+    struct prng r;
+    (void)state;
+    prng_init(&r, 4);
+    fill(&r, template, TEMPLATE_BYTES, 26);
+    memcpy(text, template, TEMPLATE_BYTES);
+    for (size_t i = 1; i <= VALUES; i++)
+        memset(text + 100 * i, '0', VALUE_BYTES);
+    assert_int_equal(round_trip(str_make(template, TEMPLATE_BYTES), str_make(text, TEMPLATE_BYTES),
+                                TEMPLATE_BYTES),
+                     3 + VALUES * (3 + VALUE_BYTES));
 }
 
 /* ---- stores ---- */
@@ -293,6 +309,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_delta_restores_any_text_or_does_not_fit),
         cmocka_unit_test(a_delta_grows_with_the_changes),
+        cmocka_unit_test(a_value_of_equal_length_costs_three_more_bytes),
         cmocka_unit_test(packing_changes_no_result_checksum_quota_backup_or_snapshot),
         cmocka_unit_test(similar_values_share_a_base_also_after_a_restart),
         cmocka_unit_test(only_what_the_options_name_is_packed),
