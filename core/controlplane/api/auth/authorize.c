@@ -213,9 +213,12 @@ static void forbid(struct api_request *r, const struct auth_ask *ask, const char
         fail_status(r, 403, "Forbidden", d, "%s", message);
 }
 
+/* s is a terminated text of the request, or a part of one. */
 static const char *text_of(struct arena *a, struct str s)
 {
-    const char *t = s.n ? arena_strndup(a, s.p, s.n) : "";
+    if (!s.n)
+        return "";
+    const char *t = s.p[s.n] ? arena_strndup(a, s.p, s.n) : s.p;
     return t ? t : "";
 }
 

@@ -14,12 +14,13 @@
 #include "kube/client/selector_index.h"
 #include "lib/codec/json_lazy.h"
 
+#define PODS "/core/pods/"
+
 enum { EDGE_KEY = 1024, POD_BYTES = 8 * 1024 * 1024 };
 
 struct edge {
-    unsigned pods;
     struct selector_index_entry *of_node; /* in node_graph.claims */
-    size_t key_size;
+    uint32_t pods, key_size;
     char key[];
 };
 
@@ -31,7 +32,7 @@ struct pod {
 
 struct node_graph {
     struct store_watch *watch;
-    struct map pods, edges; /* by store key; by edge key */
+    struct map pods, edges; /* by pod_key; by edge key */
     struct selector_index claims; /* the edges to claims, by node */
     struct store *store;
     struct volume_secrets *volume_secrets; /* NULL until it is first needed */
@@ -112,7 +113,7 @@ static struct edge *edge_at(struct node_graph *g, struct str key)
     e = mem_zalloc(sizeof *e + key.n);
     if (!e)
         return NULL;
-    e->key_size = key.n;
+    e->key_size = (uint32_t)key.n;
     memcpy(e->key, key.p, key.n);
     if (map_set(&g->edges, key, e, NULL) < 0) {
         mem_free(e);
@@ -227,6 +228,13 @@ void node_graph_names(const struct json *pod,
 
 /* ---- following the store ---- */
 
+/* NAMESPACE/NAME */
+static struct str pod_key(const struct store_value *v)
+{
+    const struct str key = store_value_key(v);
+    return str_make(key.p + strlen(PODS), key.n - strlen(PODS));
+}
+
 static void pod_free(struct node_graph *g, struct pod *p)
 {
     for (size_t i = 0; i < p->count; i++)
@@ -253,7 +261,7 @@ static void read_pod(struct node_graph *g, struct arena *a, struct store_value *
         return;
     node_graph_names(pod, count_edge, &count);
     n.pod = mem_zalloc(sizeof *n.pod + count * sizeof n.pod->edges[0]);
-    if (!n.pod || map_set(&g->pods, store_value_key(v), n.pod, NULL) < 0) {
+    if (!n.pod || map_set(&g->pods, pod_key(v), n.pod, NULL) < 0) {
         mem_free(n.pod);
         log_err("out of memory indexing a pod: its node is denied access to the objects that it references");
         return;
@@ -270,13 +278,13 @@ static bool may_differ(struct str bytes)
 
 static void take(struct node_graph *g, struct store_value *v)
 {
-    const struct pod *known = map_get(&g->pods, store_value_key(v));
+    const struct pod *known = map_get(&g->pods, pod_key(v));
     struct arena a CLEANUP_ARENA;
     arena_init(&a, POD_BYTES);
     struct str bytes = store_value_text(v, &a); /* without memory: the edges stay, and none is added */
     if (known && known->create_revision == v->create_revision && !may_differ(bytes))
         return;
-    forget(g, store_value_key(v));
+    forget(g, pod_key(v));
     if (str_find(bytes, STR("\"nodeName\":\"")) >= 0)
         read_pod(g, &a, v, bytes);
 }
@@ -286,7 +294,7 @@ static void changed(void *ctx, const struct store_event *e)
     if (e->value)
         take(ctx, e->value);
     else if (e->previous)
-        forget(ctx, store_value_key(e->previous));
+        forget(ctx, pod_key(e->previous));
 }
 
 static bool loaded(void *ctx, struct store_value *v)
@@ -307,8 +315,8 @@ int node_graph_new(struct store *store, struct node_graph **ret_graph)
         mem_free(g);
         return rc;
     }
-    store_snapshot_range(snap, STR("/core/pods/"), STR("/core/pods0"), loaded, g);
-    rc = store_watch_new(store, STR("/core/pods/"), store_snapshot_revision(snap), changed, g,
+    store_snapshot_range(snap, STR(PODS), STR("/core/pods0"), loaded, g);
+    rc = store_watch_new(store, STR(PODS), store_snapshot_revision(snap), changed, g,
                          &g->watch);
     store_snapshot_release(snap);
     if (rc < 0)
