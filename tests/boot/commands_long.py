@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # timeout: 1800
-"""The commands of docs/operate/commands.md that need an appliance, on a single node, whose API goes away with each reboot."""
+"""The commands of docs/operate/commands.md and upgrade.md that need an appliance, on a single node, whose API goes away
+with each reboot."""
 
 import sys
 import tempfile
@@ -15,7 +16,7 @@ import releases  # noqa: E402
 import steps  # noqa: E402
 from control import expect  # noqa: E402
 
-PAGE = "docs/operate/commands.md"
+PAGE, UPGRADE = "docs/operate/commands.md", "docs/operate/upgrade.md"
 
 
 def runs(shell: pages.Shell, version: str) -> None:
@@ -37,13 +38,13 @@ def it_reboots(shell: pages.Shell) -> None:
 
 
 def it_is_upgraded_from_a_file(shell: pages.Shell) -> None:
-    output = shell.run(PAGE, "Upgrade", 0)
+    output = shell.run(UPGRADE, "Start an upgrade")
     print("".join(f"# {line}\n" for line in output.splitlines()), end="")
     runs(shell, releases.newer(1))
 
 
 def it_is_rolled_back(shell: pages.Shell) -> None:
-    shell.run(PAGE, "Upgrade", 1)
+    shell.run(UPGRADE, "Roll back")
     runs(shell, releases.current())
 
 

@@ -86,7 +86,7 @@ def iso(m: Machine) -> None:
 def use_setup_page(m: Machine, shell: pages.Shell, device: str) -> None:
     shown = m.wait(rf"setup page  (https://{ADDRESS}:6443)\s+code +(\S+)\s+fingerprint \w+\s+curl pin +(\S+)\s", SLOW)
     shell.env.update(SERVER=shown[1], CODE=shown[2], PIN=shown[3])
-    for block in pages.commands("docs/install/setup-page.md"):
+    for block in pages.commands("docs/reference/setup-page.md"):
         shell.script(block.text.replace("/dev/vda", device))
     m.wait_installed(device)
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # timeout: 1200
-"""docs/install/setup-page.md: an installer without a configuration is given one with curl. usb_installer_long.py starts
+"""docs/reference/setup-page.md: an installer without a configuration is given one with curl. usb_installer_long.py starts
 a configured one from a stick."""
 
 import json
@@ -18,7 +18,7 @@ import steps  # noqa: E402
 from pc import MIB, Disk, Pc, run  # noqa: E402
 from pods import same  # noqa: E402
 
-SETUP_PAGE = "docs/install/setup-page.md"
+SETUP_PAGE = "docs/reference/setup-page.md"
 LARGE_SECTORS = "logical_block_size=4096,physical_block_size=4096"
 
 

@@ -90,8 +90,9 @@ def reboot() -> None:
               lifecycle={"preStop": {"exec": {"command": ["sh", "-c", "echo hook >>/v/log"]}}})
     until(lambda: inside(pc.api(), "writer", "ls /v/log"))  # its trap is set
     before, position = status()["bootID"], len(pc.console())
-    said = shell.run(PAGE, "Reboot a node")
+    said = shell.run("docs/reference/node-requests.md", "Reboot, shutdown and reset")
     expect("only control plane node" in said and "(dry run)" in said, said)
+    shell.run(PAGE, "Reboot a node")
     expect(status()["bootID"] != before, "the boot ID has not changed")
     same(pc.api().get("pod", "writer")["status"]["reason"], "Terminated")
     start_pod("reader", "trap exit TERM; cat /v/log; sleep 10000 & wait")

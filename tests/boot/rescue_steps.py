@@ -45,7 +45,7 @@ def the_api_serves_this_boot_and_the_one_before(g: Guest) -> None:
 
 def the_bundle_has_both_boots_and_not_the_ca_key(g: Guest) -> None:
     g.shell.run(LOGS, "Collect a support bundle")
-    with tarfile.open(fileobj=io.BytesIO((g.shell.dir / "node1.tar.gz").read_bytes())) as archive:
+    with tarfile.open(fileobj=io.BytesIO((g.shell.dir / "node1-support.tar.gz").read_bytes())) as archive:
         files = {member.name: file.read().decode() for member in archive if (file := archive.extractfile(member))}
     assert re.search(ERROR, files["support-bundle/logs/boot-1/all.log"]) and "Linux version" in files["support-bundle/logs/all.log"]
     key = re.search(r"PRIVATE KEY-----(?:\\n|\s)+([A-Za-z0-9+/]{60})", g.config)

@@ -1,4 +1,4 @@
-"""docs/operate/upgrade.md, followed on a running cluster: the guest of slots.py."""
+"""docs/reference/upgrades.md, followed on a running cluster: the guest of slots.py."""
 
 import sys
 from pathlib import Path
@@ -6,7 +6,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "docs"))
 import pages  # noqa: E402
 
-PAGE = "docs/operate/upgrade.md"
+PAGE = "docs/reference/upgrades.md"
 
 
 class UpgradeGuide:

@@ -100,7 +100,8 @@ def the_reference_pages_commands_work(site: Site) -> None:
                       '"resources":{"requests":{"cpu":"10m"},"limits":{"cpu":"100m"}}}]}}' "'\n"
                       "kubectl wait pod/web --for=condition=Ready --timeout=120s")
     for page, expected in (("workloads/pods", "pod/web patched"), ("workloads/autoscaling", "Deployment/web"),
-                           ("operate/monitoring", "__idle__"), ("networking/pod-network", "node3 annotated")):
+                           ("operate/monitoring", "__idle__"), ("reference/metrics", "node_cpu_usage_seconds_total"),
+                           ("networking/pod-network", "node3 annotated")):
         output = site.run_page(f"docs/{page}.md")
         assert expected in output, output
 

@@ -49,7 +49,7 @@ def new_control_plane(h: Mixed) -> None:
     h.old.remove("node1")
     h.start("node1")
     expect_working(h, "keelson:dns:node2", "after")
-    kubectl(h, "delete", "clusterrolebinding", "keelson:dns")  # as docs/operate/upgrade-steps.md advises
+    kubectl(h, "delete", "clusterrolebinding", "keelson:dns")  # as docs/reference/earlier-releases.md advises
     until(lambda: [kubectl(h, "auth", "can-i", "list", what, "-A", "--as=system:coredns", check=False).split()[0] for what in ("pods", "services")],
           lambda verdicts: verdicts == ["no", "yes"])
 

@@ -70,11 +70,11 @@ class Cluster(hosts.Hosts):
     def members(self) -> dict[str, str]:
         return {m["metadata"]["name"]: m["status"].get("role") for m in self.get("members")["items"]}
 
-    def follow(self, heading: str) -> str:
+    def follow(self, heading: str, page: str = PAGE) -> str:
         path = self.shell.env["KUBECONFIG"] = os.path.join(self.dir, "kubeconfig")
         with open(self.kubeconfig(self.at)) as f, open(path, "w") as to:
             to.write(re.sub(r"server: \S+", f"server: https://{self.host(self.at).api}", f.read()))
-        return self.shell.run(PAGE, heading)
+        return self.shell.run(page, heading)
 
 
 def user(name: str, group: str = "system:authenticated") -> dict[str, str]:
@@ -214,7 +214,7 @@ def recorded(h: Cluster) -> None:
     request = got["spec"]["power"]
     same((request["action"], request["user"], request["bootID"]), ("Reboot", "jane", got["status"]["bootID"]))
     expect(request["request"] in said and "Reboot:Pending" in h.k("get", "nodemachine", "worker"), said)
-    expect('Reboot of node worker requested by user "jane"' in h.follow("Follow a request"), "no event")
+    expect('Reboot of node worker requested by user "jane"' in h.follow("Follow a request", "docs/reference/node-requests.md"), "no event")
     expect('requested by user "jane"' in h.k("describe", "node", "worker"), "the Node does not show the event")
     until(lambda: [e for e in map(json.loads, h.api().text("/logs/audit.log").splitlines())
                    if e.get("annotations", {}).get("machine.keelson.dev/request") == request["request"]],

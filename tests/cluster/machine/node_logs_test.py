@@ -17,7 +17,7 @@ import pages  # noqa: E402
 from pods import annotate, boot  # noqa: E402
 from waiting import until  # noqa: E402
 
-PAGE, PROXY = "docs/operate/logs.md", "/api/v1/nodes/node1/proxy"
+PAGE, REFERENCE, PROXY = "docs/operate/logs.md", "docs/reference/node-requests.md", "/api/v1/nodes/node1/proxy"
 # Every value that starts with this must stay out of the bundle.
 MARK = "plantedsecret"
 CONFIG = f"""
@@ -68,7 +68,8 @@ def the_node_starts(n: Node) -> None:
 
 def the_log_is_listed_and_queried(n: Node) -> None:
     n.write_log("warning node: first \033[2J\nanother program's line\nerror dns: second\n")
-    output = n.shell.run(PAGE, "Read the log")
+    assert "error dns: second\n" in n.shell.run(PAGE, "Read the log")
+    output = n.shell.run(REFERENCE, "Read the log")
     assert "warning node: first \\x1b[2J\n" in output and '<a href="node.log">' in output, output
     whole = (n.shell.dir / "node1.log").read_text()
     assert "error dns: second\n" in whole and "another program" not in whole, whole
@@ -95,7 +96,7 @@ def a_large_log_reaches_several_readers_whole(n: Node) -> None:
 
 
 def configz_has_upstreams_shape(n: Node) -> None:
-    text = n.shell.run(PAGE, "Read the kubelet's settings")
+    text = n.shell.run(REFERENCE, "Read the kubelet's settings")
     config = json.loads(text)["kubeletconfig"]
     assert (config["maxPods"], config["clusterDNS"], config["cpuManagerPolicy"]) == (77, ["10.96.0.10"], "none"), config
     assert config["evictionHard"]["memory.available"] == "64Mi" and config["evictionSoft"] == {"nodefs.available": "0.5%"}, config
@@ -156,7 +157,7 @@ def plant_secrets(n: Node) -> list[str]:
 def the_bundle_has_no_planted_secret(n: Node) -> None:
     secrets = [MARK, *plant_secrets(n)]
     n.shell.run(PAGE, "Collect a support bundle")
-    with tarfile.open(fileobj=io.BytesIO((n.shell.dir / "node1.tar.gz").read_bytes())) as archive:
+    with tarfile.open(fileobj=io.BytesIO((n.shell.dir / "node1-support.tar.gz").read_bytes())) as archive:
         files = {member.name.removeprefix("support-bundle/"): file.read().decode(errors="replace")
                  for member in archive if (file := archive.extractfile(member))}
     found = [(name, secret) for name, text in files.items() for secret in secrets if secret in text]

@@ -121,7 +121,7 @@ def a_problem_arrives(c: Control) -> None:
     same(alert["labels"], {"alertname": "KeelsonProblem", "severity": "critical", "cluster": "home", "reason": "NotReady", "kind": "Node", "name": "bad"})
     same(alert["annotations"]["description"], f"bad is not Ready: {TEXT}")
     sent = json.loads(until(lambda: receiver.requests)[0].body)
-    documented = json.loads(next(block.text for block in pages.blocks(PAGE) if block.language == "json"))
+    documented = json.loads(next(block.text for block in pages.blocks("docs/reference/notifications.md") if block.language == "json"))
     same((list(sent), list(sent["alerts"][0])), (list(documented), list(documented["alerts"][0])))
     same(sent["message"], f"Problem: bad is not Ready: {TEXT}")
 
