@@ -607,10 +607,15 @@ compare:
 	@$(WITH_PYTHON) BUILD=$(BUILD) KEELSON=$(abspath $(BUILD))/keelson tests/compare/run $(PARTS)
 
 # ---- odds and ends ----
-.PHONY: docs
+.PHONY: docs pictures
 docs:
 	@image/prerequisites docs
 	@mkdocs build -f image/site/mkdocs.yml -d $(abspath $(BUILD))/docs
+pictures:
+	@test "$$(id -u)" = 0 || { echo "make $@ starts nodes on this machine, so it needs root" >&2; exit 2; }
+	@image/prerequisites test-system
+	+@$(call build,all,$(BUILD)/keelson.img)
+	@$(WITH_PYTHON):"$(CURDIR)/build/tools" BUILD=$(BUILD) KEELSON=$(abspath $(BUILD))/keelson tests/docs/pictures.py docs/pictures
 format:
 	@git ls-files -co --exclude-standard '*.c' '*.h' | grep -vxFf tests/lint/unlinted | xargs clang-format-19 -i
 	@image/toolchain/ui format

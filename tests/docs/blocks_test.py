@@ -10,6 +10,7 @@ sys.path.insert(0, str(pages.TOP / "tests" / "lib"))
 import steps  # noqa: E402
 
 GUIDES = [page for page in pages.all_pages() if not page.startswith("docs/internals/")]
+MAX_PICTURES_BYTES = 500_000  # Git keeps each version, and the package has them all
 
 
 def every_shell_block_is_run_or_says_why_not() -> None:
@@ -59,6 +60,16 @@ def every_install_guide_is_tested_up_to_a_first_app() -> None:
     assert not checked - guides, f"these are not install guides: {sorted(checked - guides)}"
 
 
+def the_manual_shows_exactly_the_pictures_that_the_script_makes() -> None:
+    made = {pages.TOP / f"docs/pictures/{name}.png" for name in pages.PICTURES}
+    shown = {(pages.TOP / page).parent.joinpath(path).resolve() for page in pages.all_pages()
+             for path in re.findall(r"!\[[^\]]+\]\(([^)]+)\)", (pages.TOP / page).read_text()) if not path.endswith(".svg")}
+    stored = {path for path in (pages.TOP / "docs").rglob("*.*") if path.suffix not in (".md", ".svg")}
+    assert shown == made, f"either not in PICTURES of pages.py, or on no page with a description: {sorted(map(str, shown ^ made))}"
+    assert stored == made, f"run `make pictures`, or delete these: {sorted(map(str, stored ^ made))}"
+    assert sum(path.stat().st_size for path in made) < MAX_PICTURES_BYTES
+
+
 def common_searches_find_a_heading() -> None:
     headings = "\n".join(m["heading"] or "" for page in GUIDES for m in pages.PART.finditer((pages.TOP / page).read_text()))
     terms = ("high availability", "quorum", "failover", "troubleshooting", "requirements", "uninstall", "air.gap", "helm",
@@ -76,5 +87,5 @@ if __name__ == "__main__":
     sys.exit(steps.run([every_shell_block_is_run_or_says_why_not, no_command_hides_in_another_kind_of_block,
                         every_assignment_has_a_block, every_output_is_that_of_a_tested_command,
                         outputs_may_differ_only_in_what_varies, tests_that_reasons_name_exist,
-                        every_install_guide_is_tested_up_to_a_first_app,
+                        every_install_guide_is_tested_up_to_a_first_app, the_manual_shows_exactly_the_pictures_that_the_script_makes,
                         common_searches_find_a_heading, the_readme_names_the_served_kubernetes_version]))

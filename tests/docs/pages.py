@@ -129,6 +129,10 @@ RUN_BY = {
     "docs/workloads/pods.md": GUIDES,
 }
 
+# What pictures.py makes: docs/pictures/NAME.png
+PICTURES = ("screen-installer", "setup-form", "setup-review", "screen-node", "rescue-page", "console-overview", "console-deploy",
+            "console-terminal", "console-add-node", "console-backups", "console-settings")
+
 
 @dataclasses.dataclass(frozen=True)
 class Block:
