@@ -82,7 +82,8 @@ def install(album: Album, world: setup_page_long.World) -> None:
     page.click("Install")
     guest.wait_ready(guest.wait("Keelson: installed on /dev/vda", SLOW).end())
     guest.wait_node("node1")
-    album.add_screen("screen-node", guest, min_rows=12)
+    guest.wait(r"health +ok")
+    album.add_screen("screen-node", guest, min_rows=14)
 
 
 def deploy_shop(guest: setup_page_long.Guest) -> None:
@@ -98,6 +99,7 @@ def show_console(album: Album, page: Page) -> None:
     page.click("Not now")
     for problem in ("CrashLoopBackOff", "exited with code 3"), ("Broken route",), ("Pending", "report"):
         page.row(*problem)
+    page.shows("m of 1 core", at="main")  # an emulated CPU is fully used while the pods start
     album.add_page("console-overview", page)
 
     page.go(VIEWS["deploy"])
