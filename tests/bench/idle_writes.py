@@ -1,6 +1,9 @@
 #!/usr/bin/env python3
 """Prints the megabytes a day that the processes of an idle single node write to the disk, measured for
-IDLE_SECONDS (300). The file system's journal is not counted. Needs root, and TMPDIR on a disk."""
+IDLE_SECONDS (300). The file system's journal is not counted. Needs root, and TMPDIR on a disk.
+
+The log gets 256 KiB of zeros about every 1,920 seconds, so a shorter run has too many of them or none.
+Syncs by other programs on the same file system add metadata."""
 
 import os
 import sys
