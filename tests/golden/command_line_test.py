@@ -165,7 +165,7 @@ def typos_get_suggestions(_):
             expect_mistake([*first, last[0] + last[2] + last[1] + last[3:] + "x" * (last[1] == last[2])], " ".join(first), f"'{last}'")
         for flag in c.flags:
             expect_mistake([*c.words, flag.name + "x"], c.name, f"'{flag.name}'")
-    expect_mistake(["backup", "lsit"], "backup", "'list'", "./lsit")
+    expect("The only subcommand is list" in keelson("backup", "lsit").stderr, "a mistyped list has no note")
     expect_mistake(["volumes", "list"], "", "'volume'")
     expect_mistake(["support"], "", "'support-bundle'")
     expect_mistake(["status"], "", "'upgrade status'")

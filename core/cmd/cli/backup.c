@@ -81,15 +81,7 @@ static int download(struct session *s, struct download *d, const char *from, boo
     return rc;
 }
 
-/* As lsit or lst. Other words, such as last or list2, may be the file of a script. */
-static bool is_mistyped_list(const char *file)
-{
-    struct suggestion s = {.typed = str_of(file)};
-    suggestion_offer(&s, "list", "list");
-    return s.distance == 1 && !file[strspn(file, "list")];
-}
-
-/* For a file whose name may have been meant as a subcommand. */
+/* Any word but `list` names a file, also one that was meant as a subcommand. */
 static void note_subcommand(const char *file)
 {
     static const char *const verbs[] = {"list", "create",  "delete", "get",
@@ -107,14 +99,10 @@ int backup_main(const struct args *a)
     struct download d = {0};
     struct session s;
     struct err err = {0};
-    const char *file = a->words[0];
-    if (is_mistyped_list(file))
-        return args_error(a, "unknown subcommand '%s'; did you mean 'list'? For a file, write ./%s",
-                          file, file);
     session_init(&s, a);
-    note_subcommand(file);
+    note_subcommand(a->words[0]);
     int rc = session_open(&s, &err);
-    if (rc == 0 && (rc = workstation_output_open(&d.out, file, &err)) == 0) {
+    if (rc == 0 && (rc = workstation_output_open(&d.out, a->words[0], &err)) == 0) {
         rc = download(&s, &d, a->flags[FLAG_FROM] ?: "now", a->flags[FLAG_PLAIN], &err);
         workstation_output_close(&d.out);
     }
