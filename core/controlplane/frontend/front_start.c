@@ -46,7 +46,9 @@ void front_link_control(void *ctx, int fd)
         log_err("link to control: %s", err_text(rc));
         f->net.ops->close(f->net.ctx, fd);
         f->control = NULL;
+        return;
     }
+    role_link_save_reads(f->control);
 }
 
 int front_listen(struct front *f, int fd)

@@ -658,6 +658,7 @@ int front_link_new(struct loop *l, int fd, const struct front_link_handlers *han
     }
     /* With less, which net.core.wmem_max may impose, wide streams only wait more often. */
     message_socket_set_send_buffer(fd, FRONT_WIDE_WINDOW_BYTES);
+    role_link_save_reads(k->link);
     front_slots_init(&k->slots, l, k->link);
     *ret_link = k;
     return 0;

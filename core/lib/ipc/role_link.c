@@ -15,6 +15,7 @@ enum { QUEUE_MAX = 64 * 1024 * 1024, SMALL_BATCH = 4096 };
 /* The turn ends with the batch that reaches either, so that what the handlers have written leaves before more
  * piles up. The disk then commits the first requests of a burst while the next are handled. */
 enum { MESSAGES_A_TURN = 48, BYTES_A_TURN = 96 * 1024 };
+enum { SINGLE_READS = 15 }; /* turns with one read each, after a second read has found nothing */
 enum { LAST_MESSAGES_MAX = 4096 }; /* more than a socket holds; a peer that only stopped reading could go on */
 enum { COPIED_BYTES = 8 * 1024 }; /* copying a message of this size costs less than a system call */
 /* From SEND_NOW queued bytes on nothing waits for the end of the turn. */
@@ -29,6 +30,8 @@ struct role_link {
     struct loop_task broken, send;
     unsigned char *buffer;
     bool inside, freed, dead;
+    bool saves_reads;
+    unsigned single_reads; /* that are left */
     bool queued; /* something was, and `drained` has not told yet that it has gone */
     int rc;
 };
@@ -145,9 +148,15 @@ static size_t deliver(struct role_link *k, struct imsg_in *m)
 static void receive(struct role_link *k)
 {
     size_t count = 0, bytes = 0;
-    while (count < MESSAGES_A_TURN && bytes < BYTES_A_TURN && !k->freed && !k->dead) {
+    for (unsigned reads = 1; count < MESSAGES_A_TURN && bytes < BYTES_A_TURN && !k->freed && !k->dead; reads++) {
         struct imsg_in m;
+        if (reads == 2 && k->single_reads) {
+            k->single_reads--;
+            return;
+        }
         int rc = imsg_recv_lossy(k->fd.fd, k->buffer, LIMIT_IMSG_BYTES, &m);
+        if (rc == -E_AGAIN && reads == 2 && k->saves_reads)
+            k->single_reads = SINGLE_READS;
         if (rc == -E_AGAIN)
             return;
         if (rc < 0) {
@@ -279,6 +288,11 @@ int role_link_send_with_tail(struct role_link *k, const struct imsg_out *m, stru
     if (!full)
         loop_defer(k->loop, &k->send);
     return 0;
+}
+
+void role_link_save_reads(struct role_link *k)
+{
+    k->saves_reads = true;
 }
 
 size_t role_link_queued(const struct role_link *k)

@@ -28,5 +28,8 @@ void role_link_free(struct role_link *k); /* also from within its handlers */
  * link is dead and `closed` comes from the loop. */
 int role_link_send(struct role_link *k, const struct imsg_out *m) MUST_CHECK;
 size_t role_link_queued(const struct role_link *k); /* bytes */
+/* While the peer sends one batch at a time, most turns omit the read that would find nothing. A
+ * second batch then waits for the next turn, so other descriptors' events can overtake it. */
+void role_link_save_reads(struct role_link *k);
 
 #endif

@@ -16,6 +16,7 @@ enum { TAG = 1, MAX_BYTES = 60 * 1024 };
 struct pair {
     struct loop *loop;
     struct role_link *from, *to;
+    int from_fd;
     uint32_t sent, received;
     size_t sent_bytes, received_bytes;
     bool drained, closed;
@@ -53,8 +54,11 @@ static int open_pair(void **state)
     int fds[2];
     p = (struct pair){0};
     *state = &p;
-    return socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_NONBLOCK, 0, fds) || poll_epoll_open(&poll) ||
-           loop_new(poll, &p.loop) || role_link_new(p.loop, fds[0], &handlers, &p, &p.from) ||
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_NONBLOCK, 0, fds) < 0)
+        return -1;
+    p.from_fd = fds[0];
+    return poll_epoll_open(&poll) || loop_new(poll, &p.loop) ||
+           role_link_new(p.loop, fds[0], &handlers, &p, &p.from) ||
            role_link_new(p.loop, fds[1], &handlers, &p, &p.to);
 }
 
@@ -115,6 +119,34 @@ static void a_burst_is_delivered_in_several_turns(void **state)
     assert_in_range(deliver_all(p), 1, 96);
 }
 
+/* Each in a system call of its own. Returns the most messages that one turn delivered. */
+static uint32_t deliver_batches(struct pair *p, int count)
+{
+    char buffer[100];
+    for (int i = 0; i < count; i++) {
+        struct imsg_out m;
+        const char byte = (char)p->sent;
+        imsg_begin(&m, buffer, sizeof buffer, 1, p->sent++);
+        imsg_put(&m, TAG, str_make(&byte, 1));
+        assert_int_equal(imsg_send(p->from_fd, &m), 0);
+        p->sent_bytes++;
+    }
+    p->drained = true;
+    return deliver_all(p);
+}
+
+static void a_link_that_saves_reads_still_takes_a_backlog_together(void **state)
+{
+    struct pair *p = *state;
+    deliver_batches(p, 1);
+    assert_int_equal(deliver_batches(p, 2), 2);
+    role_link_save_reads(p->to);
+    deliver_batches(p, 1);
+    assert_int_equal(deliver_batches(p, 2), 1);
+    assert_true(deliver_batches(p, 40) > 20);
+    assert_int_equal(deliver_batches(p, 2), 2);
+}
+
 static void the_last_messages_arrive_although_a_send_finds_the_peer_gone(void **state)
 {
     struct pair *p = *state;
@@ -137,6 +169,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(messages_keep_their_order_while_the_socket_fills, open_pair,
                                         close_pair),
+        cmocka_unit_test_setup_teardown(a_link_that_saves_reads_still_takes_a_backlog_together,
+                                        open_pair, close_pair),
         cmocka_unit_test_setup_teardown(a_burst_is_delivered_in_several_turns, open_pair,
                                         close_pair),
         cmocka_unit_test_setup_teardown(
