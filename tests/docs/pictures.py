@@ -154,6 +154,7 @@ def rescue(album: Album, world: setup_page_long.World) -> None:
     page.click("Continue")
     page.row("shop/data-db-0")
     page.row("before-upgrade")
+    same(page.texts(".notice"), [])
     album.add_page("rescue-page", page, FORM_WIDTH, CONSOLE_HEIGHT)
 
 

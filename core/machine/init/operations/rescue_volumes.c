@@ -142,11 +142,13 @@ static int list_host_paths(struct operation_call *call, const char *below, struc
         const char *path = arena_printf(a, "%s/%s", below, sysfs_name(*dir));
         if (cstr_eq(path, "/usr") || is_empty(*dir))
             continue;
-        struct json *row = json_new(a, JSON_OBJECT);
-        json_set_cstr(a, row, "name", path);
-        json_set_cstr(a, row, "path", path);
-        json_set_bool(a, row, "hostPath", true);
-        rc = output_row(call->input_fd, a, row, err);
+        CLEANUP_ARENA struct arena row_arena; /* output_row clears it */
+        arena_init(&row_arena, ROW_ARENA_BYTES);
+        struct json *row = json_new(&row_arena, JSON_OBJECT);
+        json_set_cstr(&row_arena, row, "name", path);
+        json_set_cstr(&row_arena, row, "path", path);
+        json_set_bool(&row_arena, row, "hostPath", true);
+        rc = output_row(call->input_fd, &row_arena, row, err);
     }
     return rc;
 }
