@@ -286,6 +286,14 @@ static const struct bucket *bucket_find(const struct cache *c, const char *index
     return ix ? map_get(&ix->buckets, str_of(value)) : NULL;
 }
 
+static struct index_ref *ref_in(const struct entry *e, const struct bucket *b)
+{
+    struct index_ref *ref = e->refs;
+    while (ref->bucket != b)
+        ref++;
+    return ref;
+}
+
 void cache_index_each(const struct cache *c, const char *index, const char *value,
                       bool (*fn)(void *ctx, struct object *o), void *ctx)
 {
@@ -293,9 +301,14 @@ void cache_index_each(const struct cache *c, const char *index, const char *valu
     struct index_ref *ref, *next;
     if (!b)
         return;
-    LIST_EACH_SAFE(ref, next, &b->refs, bucket_link)
+    LIST_EACH_SAFE(ref, next, &b->refs, bucket_link) {
+        struct entry *following = &next->bucket_link == &b->refs ? NULL : next->entry;
+        const struct list *newest_index = c->indexes.prev;
         if (!fn(ctx, ref->entry->object))
             return;
+        if (following && c->indexes.prev != newest_index) /* adding it has moved the references */
+            next = ref_in(following, b);
+    }
 }
 
 size_t cache_index_count(const struct cache *c, const char *index, const char *value)

@@ -158,6 +158,35 @@ static void indexes_follow_values_that_come_go_and_repeat(void **state)
     script_done(&s);
 }
 
+struct walk {
+    struct cache *cache;
+    int visited;
+};
+
+static bool add_index(void *ctx, struct object *o)
+{
+    struct walk *w = ctx;
+    (void)o;
+    w->visited++;
+    return cache_index_add(w->cache, "late", by_letter) == 0;
+}
+
+static void an_index_can_be_added_while_another_is_walked(void **state)
+{
+    struct script s;
+    struct walk w = {0};
+    (void)state;
+    script_init(&s);
+    assert_int_equal(cache_new(&s.client, "/api/v1/pods", NULL, NULL, &w.cache), 0);
+    assert_int_equal(cache_index_add(w.cache, "first", by_letter), 0);
+    for (int pod = 0; pod < MODEL_PODS; pod++)
+        assert_int_equal(apply_letters(w.cache, pod, "abc"), 0);
+    cache_index_each(w.cache, "first", "b", add_index, &w);
+    assert_int_equal(w.visited, MODEL_PODS);
+    cache_free(w.cache);
+    script_done(&s);
+}
+
 static void an_object_takes_four_blocks_whatever_its_index_values(void **state)
 {
     struct script s;
@@ -578,6 +607,7 @@ int main(void)
         cmocka_unit_test(a_cache_lists_in_chunks_watches_and_resumes),
         cmocka_unit_test(an_index_without_memory_fails_the_list),
         cmocka_unit_test(indexes_follow_values_that_come_go_and_repeat),
+        cmocka_unit_test(an_index_can_be_added_while_another_is_walked),
         cmocka_unit_test(an_object_takes_four_blocks_whatever_its_index_values),
         cmocka_unit_test(a_failing_list_is_tried_again_with_patience),
         cmocka_unit_test(caches_that_fail_together_retry_at_different_times),
