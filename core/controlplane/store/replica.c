@@ -232,8 +232,9 @@ void replica_job_done(struct store *s)
     if (job->count) {
         s->durable_index = job->entries[job->count - 1]->index;
         s->durable_term = job->entries[job->count - 1]->term;
-        loop_timer_set(s->o.loop, &s->mark_timer, MARK_AFTER_MS);
     }
+    if (job->save_hard || job->count) /* it may have taken the place of an empty one */
+        loop_timer_set(s->o.loop, &s->mark_timer, MARK_AFTER_MS);
     for (size_t i = 0; i < job->count; i++)
         raft_entry_unref(job->entries[i]);
     job->count = 0;

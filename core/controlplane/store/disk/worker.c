@@ -160,8 +160,10 @@ static void *thread_main(void *arg)
     struct worker *w = arg;
     pthread_mutex_lock(&w->lock);
     while (!w->stop) {
-        if (w->seal_next && !w->failed)
+        if (w->seal_next && !w->failed) {
             run_seal(w);
+            continue; /* it has released the lock, so a signal may have found nobody waiting */
+        }
         bool snapshot = w->snapshot_wanted && !w->failed;
         bool reserve = w->reserve_due && !w->failed;
         if (!w->job_waits && !snapshot && !reserve) {
