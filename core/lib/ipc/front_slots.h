@@ -7,7 +7,7 @@
  * map the memory gets every part in a message.
  *
  * Control never reads this memory. A front that writes to it, or returns a slot early, can damage
- * only its own responses.
+ * only its own responses. Its system call filter keeps it from shrinking the memory.
  */
 #ifndef LINK_FRONT_SLOTS_H
 #define LINK_FRONT_SLOTS_H
