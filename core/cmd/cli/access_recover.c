@@ -90,7 +90,7 @@ static int choose_ca(struct recovery *r, struct str bundle, struct err *err)
         r->credential.ca = block.text;
         if (!r->fingerprint)
             return terminal_confirm(r->yes, NULL, err,
-                                    "The server is not verified. The node's console must show the "
+                                    "The server is not verified. The node's screen must show the "
                                     "CA %s.",
                                     print);
         if (strcasecmp(print, r->fingerprint) == 0)
@@ -111,7 +111,7 @@ static int fetch_certificate(struct session *s, struct recovery *r, const struct
     if (s->status == 401 || s->status == 403 || s->status == 404)
         return err_set(err, E_NOT_FOUND,
                        "%s has no recovery certificate: name the control plane node that booted "
-                       "with " RECOVERY_FILE " with --server, and see its console or log",
+                       "with " RECOVERY_FILE " with --server, and see its screen or log",
                        s->config.server);
     if (rc < 0)
         return rc;

@@ -63,7 +63,7 @@ const struct cli_command cli_data_commands[] = {
                                "FILE. With --rescue, also a file on the node's disk"},
          {FLAG_DRY_RUN, NULL, "With --in-place: show what would happen, and change nothing"},
          {FLAG_RESCUE, "ADDRESS", "With --in-place: use this node's rescue port, not the API"},
-         {FLAG_PIN, "sha256//BASE64", "With --rescue: trust this key, from the node's console, "
+         {FLAG_PIN, "sha256//BASE64", "With --rescue: trust this key, from the node's screen, "
                                       "instead of the cluster's CA"},
          {FLAG_OLD_CA, NULL, "With --rescue: accept a backup from before a CA rotation"},
          {FLAG_ONLY_MEMBER, NULL, "With --rescue: confirm that there is no other member, if the "

@@ -2,7 +2,7 @@
 #include "cmd/cli/commands.h"
 
 /* clang-format off */
-#define PIN_FLAG {FLAG_PIN, "sha256//BASE64", "Trust this key, from the node's console, instead of the cluster's CA"}
+#define PIN_FLAG {FLAG_PIN, "sha256//BASE64", "Trust this key, from the node's screen, instead of the cluster's CA"}
 #define RESCUE_FLAG {FLAG_RESCUE, NULL, "NODE is the HOST[:PORT] of a rescue port"}
 #define HURRY_FLAG {FLAG_FORCE, NULL, "Give pods only 30 seconds; also hurries an earlier request"}
 #define WAIT_FLAG {FLAG_TIMEOUT, "DURATION", "How long to wait (default: no limit)"}

@@ -124,7 +124,7 @@ const struct cli_command cli_setup_commands[] = {
      .manual = "recover/locked-out.md#recover-with-physical-access",
      .flags = CLI_FLAGS(
          {FLAG_KEY, "FILE", "The private key (default recovery.key)"},
-         {FLAG_CA_FINGERPRINT, "TEXT", "Trust the CA that the node's console shows"},
+         {FLAG_CA_FINGERPRINT, "TEXT", "Trust the CA that the node's screen shows"},
          {FLAG_OUT, "FILE", "Write to this file (default recovery.kubeconfig)"},
          CLI_YES)},
 

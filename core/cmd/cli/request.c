@@ -334,7 +334,7 @@ int session_request(struct session *s, const struct session_request *r, struct j
         progress_clear(&s->progress);
     if (rc == -E_UNAUTHORIZED && s->rescue && !s->pin.n && !s->sent && s->tls)
         return err_wrap(err, rc,
-                        "use --pin with the value on the node's console if it never joined");
+                        "use --pin with the value on the node's screen if it never joined");
     if (rc < 0 || !succeeded(s->status))
         return explain_silence(s, r->path, rc < 0 ? rc : explain_status(s, r->path, err), err);
     rc = ret_json ? json_parse(s->arena, buf_str(&s->body), &json_options_trusted, ret_json, err)

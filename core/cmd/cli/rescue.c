@@ -93,7 +93,7 @@ int rescue_unlock_main(const struct args *a)
     rescue_init(&r, a);
     if (!r.pin)
         return args_error(a,
-                          "rescue unlock requires --pin with the value on the node's console or in "
+                          "rescue unlock requires --pin with the value on the node's screen or in "
                           "its log, so that no other machine receives the passphrase");
     return session_finish(&r.session, unlock(&r, &err), &err);
 }

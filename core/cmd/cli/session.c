@@ -107,7 +107,7 @@ static int take_pin(struct session *s, const char *text, struct err *err)
     size_t n = 0;
     if (!pin || !str_starts(all, prefix) || base64_decode(pin, &n, str_of(text + prefix.n)) < 0 ||
         n != SHA256_BYTES)
-        return err_set(err, E_INVALID, "--pin: expected sha256//BASE64, as on the node's console");
+        return err_set(err, E_INVALID, "--pin: expected sha256//BASE64, as on the node's screen");
     s->pin = str_make(pin, n);
     return 0;
 }

@@ -90,7 +90,7 @@ static void observe_reboot(struct upgrade_pass *pass, struct upgrade_node *n)
     int64_t limit_s = BOOTS_S + json_path_i64(pass->spec, "trialSeconds", RELEASE_TRIAL_DEFAULT_S);
     if (t && loop_now_ms(pass->controller->unit.client.loop) - t->since_ms > limit_s * 1000)
         set(n, UPGRADE_TIMED_OUT,
-            upgrade_text(pass, "has not finished its reboot in %lld minutes: check its console",
+            upgrade_text(pass, "has not finished its reboot in %lld minutes: check its screen",
                          (long long)limit_s / 60));
     else if (reports(pass, n, "Trial") && n->release_reason == TRIAL_REASON_SHUTTING_DOWN)
         set(n, UPGRADE_TRIAL, "rolling back: terminating its pods, then rebooting");
