@@ -7,8 +7,7 @@
 #include "lib/port/fd.h"
 
 enum { MEMORY_BYTES = FRONT_SLOTS * FRONT_SLOT_BYTES, MESSAGE_BYTES = 32 };
-#define ALL_SLOTS UINT32_MAX
-_Static_assert(FRONT_SLOTS == 32, "each slot has a bit");
+enum { ALL_SLOTS = (1 << FRONT_SLOTS) - 1 };
 
 static void log_failure(int rc)
 {
@@ -68,7 +67,7 @@ void front_slots_freed(struct front_slots *s, const struct imsg_in *m)
     uint64_t slots;
     if (!s->memory.p || !imsg_get_u64(m, FRONT_TAG_VALUE, &slots))
         return;
-    s->free |= (uint32_t)slots;
+    s->free |= (uint32_t)slots & ALL_SLOTS;
     if (s->accepted && s->free == ALL_SLOTS)
         loop_timer_set(s->loop, &s->idle, FRONT_SLOTS_IDLE_MS);
     s->accepted = true;

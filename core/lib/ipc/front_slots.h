@@ -15,7 +15,8 @@
 #include "lib/ipc/role_link.h"
 #include "lib/port/shared_memory.h"
 
-enum { FRONT_SLOTS = 32, FRONT_SLOT_BYTES = 64 * 1024, FRONT_SLOTS_IDLE_MS = 10 * 1000 };
+/* A small response waits for all filled slots, and more of them make large ones no faster. */
+enum { FRONT_SLOTS = 12, FRONT_SLOT_BYTES = 64 * 1024, FRONT_SLOTS_IDLE_MS = 10 * 1000 };
 
 /* ---- control ---- */
 

@@ -158,6 +158,20 @@ static void a_slot_is_not_written_until_it_is_returned(void **state)
         assert_true(i == 6 || i == 7 || holds(i, i));
 }
 
+static void front_cannot_free_slots_that_do_not_exist(void **state)
+{
+    unsigned char buffer[64];
+    struct imsg_out m;
+    (void)state;
+    imsg_begin(&m, buffer, sizeof buffer, FRONT_SLOTS_FREE, 0);
+    imsg_put_u64(&m, FRONT_TAG_VALUE, UINT64_MAX);
+    assert_int_equal(role_link_send(fx.front, &m), 0);
+    pass_ms(0);
+    for (int i = 0; i < FRONT_SLOTS; i++)
+        assert_true(put(i, i));
+    assert_false(put(0, 0));
+}
+
 static void pages_are_freed_only_when_front_has_read_all(void **state)
 {
     (void)state;
@@ -209,6 +223,7 @@ int main(void)
 #define T(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
     const struct CMUnitTest tests[] = {
         T(a_slot_is_not_written_until_it_is_returned),
+        T(front_cannot_free_slots_that_do_not_exist),
         T(pages_are_freed_only_when_front_has_read_all),
         T(a_front_without_the_memory_gets_no_slot_and_holds_nothing_up),
         T(a_message_cannot_name_bytes_outside_the_memory),
