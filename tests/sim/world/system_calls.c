@@ -1,4 +1,6 @@
 /* Dispatches system calls. One without a model fails the run. */
+#include <sys/mman.h>
+
 #include "guest.h"
 #include "kernel-glue/abi/syscall_table.h"
 #include "kernel.h"
@@ -84,8 +86,10 @@ long system_call(long number, const union argument *a)
     sim.now_ns += CALL_NS;
     const long result = handlers[number](a);
     check_progress(number, result);
-    /* The scenario may return an address of the simulator, which differs between runs. */
-    const long record[] = {sim.now_ns, number, number == SYS_WORLD_CALL ? 0 : result};
+    /* The scenario and a mapped file have addresses of the simulator, which differ between runs. */
+    const bool varies =
+        number == SYS_WORLD_CALL || (number == SYS_mmap && !(a[3].i & MAP_ANONYMOUS));
+    const long record[] = {sim.now_ns, number, varies ? 0 : result};
     sim_digest(record, sizeof record);
     if (sim.trace > 1 && number != SYS_clock_gettime)
         sim_trace("%s %s[%d] %s(%#lx, %#lx, %#lx) = %ld, digest %016lx",
