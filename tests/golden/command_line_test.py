@@ -161,7 +161,7 @@ def a_missing_privilege_is_no_usage_error(directory):
 def typos_get_suggestions(_):
     for c in command_help.read():
         *first, last = c.words
-        if len(last) > 3:
+        if len(last) > 3 and c.words[0] != "backup":  # `backup lsit` names a file.
             expect_mistake([*first, last[0] + last[2] + last[1] + last[3:] + "x" * (last[1] == last[2])], " ".join(first), f"'{last}'")
         for flag in c.flags:
             expect_mistake([*c.words, flag.name + "x"], c.name, f"'{flag.name}'")

@@ -142,7 +142,8 @@ static int list_host_paths(struct operation_call *call, const char *below, struc
         const char *path = arena_printf(a, "%s/%s", below, sysfs_name(*dir));
         if (cstr_eq(path, "/usr") || is_empty(*dir))
             continue;
-        CLEANUP_ARENA struct arena row_arena; /* output_row clears it */
+        /* output_row clears it. */
+        CLEANUP_ARENA struct arena row_arena;
         arena_init(&row_arena, ROW_ARENA_BYTES);
         struct json *row = json_new(&row_arena, JSON_OBJECT);
         json_set_cstr(&row_arena, row, "name", path);
