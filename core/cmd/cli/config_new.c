@@ -82,9 +82,10 @@ static void put_release_key(struct buf *yaml, struct str pem)
     put_block(yaml, "    ", "-", pem);
 }
 
-static int make(const char *node_name, const char *endpoint, const char *image,
-                const struct owner_keys *keys, int dir_fd, struct err *err)
+static int make(const struct args *a, const struct owner_keys *keys, int dir_fd, struct err *err)
 {
+    const char *node_name = a->flags[FLAG_NAME], *endpoint = a->flags[FLAG_ENDPOINT],
+               *image = a->flags[FLAG_IMAGE];
     CLEANUP_BUF struct buf yaml, kubeconfig;
     char server[START_ENDPOINT + 16];
     const char *name = node_name ? node_name : "keelson"; /* of the cluster */
@@ -114,6 +115,8 @@ static int make(const char *node_name, const char *endpoint, const char *image,
     /* What the node will read must be right here and now. The name has been checked. */
     if (rc == 0 && (rc = config_file_check("keelson.yaml", buf_str(&yaml), err)) < 0 && endpoint)
         rc = err_wrap(err, rc, "--endpoint %s", endpoint);
+    if (rc < 0 && rc != -E_NOMEM && endpoint)
+        rc = args_point_to_help(a->command, rc, err);
     if (rc == 0)
         rc = image ? config_image_put(image, buf_str(&yaml), err)
                    : file_write_atomic(dir_fd, "keelson.yaml", buf_str(&yaml), 0600, err);
@@ -214,7 +217,7 @@ int config_new_main(const struct args *a)
         if ((rc = release_key_set_up(&keys.release, key_file, out, &err)) == 0 &&
             (rc = set_up_passphrase(out, keys.passphrase, &err)) == 0 &&
             (rc = save_former(out, image, &err)) == 0)
-            rc = make(name, endpoint, image, &keys, dir_fd, &err);
+            rc = make(a, &keys, dir_fd, &err);
         buf_done(&keys.release.public_pem);
         close(dir_fd);
     }

@@ -194,6 +194,8 @@ int objects_restore_main(const struct args *a)
                                                 .selectors = selectors};
         if ((rc = restore_plan_init(&o.plan, &request, &err)) == 0)
             rc = restore(&o, &err);
+        else if (rc == -E_INVALID)
+            rc = args_point_to_help(a->command, rc, &err);
         restore_plan_done(&o.plan);
     }
     spool_free(o.texts);

@@ -394,6 +394,13 @@ static int run(struct session *s, struct upgrade *u, struct err *err)
     return u->no_wait ? 0 : upgrade_follow(s, object_name(u->object), u->timeout_ms, err);
 }
 
+static int check_selector(struct session *s, const char *text, struct err *err)
+{
+    struct selector selector;
+    const int rc = text ? selector_parse(s->arena, str_of(text), &selector, err) : 0;
+    return rc < 0 ? args_point_to_help(s->command, err_wrap(err, rc, "--selector"), err) : 0;
+}
+
 static int upgrade_main(bool rollback, const struct args *a)
 {
     struct upgrade u = {.rollback = rollback,
@@ -416,7 +423,9 @@ static int upgrade_main(bool rollback, const struct args *a)
         return 2;
     if (rollback)
         u.version = u.words[0];
-    const int rc = run(&s, &u, &err);
+    int rc = check_selector(&s, u.selector, &err);
+    if (rc == 0)
+        rc = run(&s, &u, &err);
     for (size_t i = 0; i < u.file_count; i++)
         close(u.files[i].upload.fd);
     return session_finish(&s, rc, &err);

@@ -151,7 +151,10 @@ def a_file_that_is_named_like_a_subcommand_gets_a_note(api: MockAPI) -> None:
 
 def a_wrong_value_points_to_the_help_and_keeps_its_exit_status(api: MockAPI) -> None:
     for name, rest, part in (("logs", "a --rescue --pin b", "--pin"), ("rescue revert", "a/b", "HOST[:PORT]"),
-                             ("volume restore", "data --from daily --time noon", "--time")):
+                             ("volume restore", "data --from daily --time noon", "--time"),
+                             ("upgrade rollback", "--selector a=(b", "--selector"),
+                             ("objects restore", "--from daily -n Shop", "namespace"),
+                             ("config new", f"--name a --out {api.dir}/new --endpoint a/b", "--endpoint")):
         said = api.run(*name.split(), *rest.split(), status=1)
         assert part in said and said.endswith(f"(see keelson help {name})\n"), said
 
