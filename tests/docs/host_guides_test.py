@@ -108,7 +108,7 @@ def an_external_etcd_is_the_store(site: Site) -> None:
             site.run("node3", config=example.text)
             with site.logged_in("node3") as api:
                 first_app.check("docs/install/external-etcd.md", api.kubeconfig, site.host("node3").address)
-                assert "the external datastore responds" in api.text("/readyz?verbose")
+                assert "the external store responds" in api.text("/readyz?verbose")
             site.kill("node3")
         finally:
             server.kill()

@@ -569,7 +569,7 @@ static void on_current(void *ctx, int rc)
     else if (rc == -E_UNAVAILABLE)
         quorum_fail(r);
     else if (rc < 0) /* nothing was done yet */
-        fail_code(r, -E_BUSY, "timed out waiting for the datastore replicas");
+        fail_code(r, -E_BUSY, "timed out waiting for the store replicas");
     else
         dispatch_current(r);
     request_leave(r);

@@ -108,7 +108,7 @@ int fail_store(struct api_request *r, int rc)
     if (rc == -E_TOO_LARGE)
         return fail_code(r, rc, "Request entity too large: limit is 1572864");
     if (rc == -E_TIMEOUT)
-        return fail_code(r, rc, "timed out waiting for the datastore: the change may still be stored. `keelson health` names slow members");
+        return fail_code(r, rc, "timed out waiting for the store: the change may still be stored. `keelson health` names slow members");
     if (rc != -E_NO_SPACE && rc != -E_QUOTA)
         return fail_code(r, rc, NULL);
     store_stats(r->api->store, &s);

@@ -30,7 +30,7 @@ void maintenance_alarm(void *ctx, struct grpc_call *c, struct str m)
         return;
     }
     if (numbers[1] == ALARM_ACTIVATE) {
-        grpc_finish(c, GRPC_UNIMPLEMENTED, "alarms can only be raised by the datastore itself");
+        grpc_finish(c, GRPC_UNIMPLEMENTED, "alarms can only be raised by the store itself");
         return;
     }
     if (numbers[1] == ALARM_GET && out_of_space(e)) {
@@ -128,7 +128,7 @@ void maintenance_snapshot(void *ctx, struct grpc_call *c, struct str m)
     (void)ctx;
     (void)m;
     grpc_finish(c, GRPC_UNIMPLEMENTED,
-                "this datastore has no etcd database file: take backups through the Kubernetes API");
+                "this store has no etcd database file: take backups through the Kubernetes API");
 }
 
 void maintenance_move_leader(void *ctx, struct grpc_call *c, struct str m)

@@ -40,7 +40,7 @@ static void changed(void *ctx, int rc)
     struct store_keys *k = ctx;
     k->busy = false;
     if (rc < 0 && rc != -E_CLOSED)
-        log_warn("the datastore keeps its previous encryption keys: %s", err_text(rc));
+        log_warn("the store keeps its previous encryption keys: %s", err_text(rc));
 }
 
 /* Of a store that is open. */
@@ -96,7 +96,7 @@ static void answered(void *arg, int rc, struct str packed, struct str why)
     if (rc == 0 || rc == -E_CLOSED)
         return;
     if (k->store)
-        log_warn("cannot rotate the datastore's encryption keys: %s", err_text(rc)); /* keys_client has told why */
+        log_warn("cannot rotate the store's encryption keys: %s", err_text(rc)); /* keys_client has told why */
     else
         k->o.failed(k->o.ctx, -rc, str_copy(text, sizeof text, why) && why.n ? text : err_text(rc));
 }
@@ -115,7 +115,7 @@ static int ask(struct store_keys *k, bool renew, int64_t wish_s, struct err *err
     if (rc == 0)
         return 0;
     k->busy = false;
-    return err_set(err, -rc, "requesting the datastore's encryption keys: %s", err_text(rc));
+    return err_set(err, -rc, "requesting the store's encryption keys: %s", err_text(rc));
 }
 
 /* ---- what the administrator wishes ---- */
@@ -182,7 +182,7 @@ static void look(void *ctx)
     loop_timer_set(k->o.loop, &k->look, k->busy ? AGAIN_MS : LOOK_MS);
     int64_t wish_s = wished_s(k);
     if (!k->busy && ask(k, due(k, wish_s), wish_s, &err) < 0)
-        log_warn("cannot rotate the datastore's encryption keys: %s", err.text);
+        log_warn("cannot rotate the store's encryption keys: %s", err.text);
 }
 
 int store_keys_new(const struct store_keys_options *o, struct store_keys **ret_keys, struct err *err)

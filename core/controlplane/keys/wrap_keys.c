@@ -420,7 +420,7 @@ static int renew_all(struct wrap_keys *k, struct seal_keys *keys, int64_t made_s
 {
     struct wrap_keys before = *k;
     if (keys->count == SEAL_KEYS_MAX)
-        return err_set(err, E_BUSY, "the datastore still needs all %d of its keys: retry after its next snapshot", SEAL_KEYS_MAX);
+        return err_set(err, E_BUSY, "the store still needs all %d of its keys: retry after its next snapshot", SEAL_KEYS_MAX);
     forget(k, keys, now_s, true);
     uint32_t last = newest(k);
     for (size_t i = 0; i < keys->count; i++)
@@ -437,7 +437,7 @@ static int renew_all(struct wrap_keys *k, struct seal_keys *keys, int64_t made_s
         struct seal_key *key = &keys->keys[keys->count++];
         *key = (struct seal_key){.number = keys->count > 1 ? key[-1].number + 1 : 1, .made_s = made_s};
         crypto_random(key->key, sizeof key->key);
-        log_info("the datastore has a new encryption key, wrapped with generation %u, which is stored %s", newest(k),
+        log_info("the store has a new encryption key, wrapped with generation %u, which is stored %s", newest(k),
                  k->keys[k->count - 1].by_tpm ? "sealed by the TPM" : k->keys[k->count - 1].size ? "unencrypted" : "under the disk key");
     }
     mem_wipe(&before, sizeof before);

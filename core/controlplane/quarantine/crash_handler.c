@@ -141,7 +141,7 @@ void crash_handler_open(int dir_fd, struct loop *loop, const struct store *store
     for (struct crash c; crash_handler_read(handler.used_slots, &c);)
         handler.used_slots++;
     if (rc < 0)
-        log_warn("datastore directory: %s; a controller that crashes may do so again", err.text);
+        log_warn("store directory: %s; a controller that crashes may do so again", err.text);
     else
         write_slots(handler.used_slots, CRASH_SLOTS, &(struct crash){0});
     handler.store = store;

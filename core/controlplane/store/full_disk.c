@@ -37,7 +37,7 @@ void full_disk_note(struct store *s)
     if (full)
         log_err(STORE_DISK_FULL);
     else
-        log_info("the datastore's disk has room again");
+        log_info("the store's disk has room again");
 }
 
 bool full_disk_compaction_due(const struct store *s)

@@ -350,7 +350,7 @@ int store_seal_change(struct store *s, struct seal *next, store_ready_fn *done, 
 /* Less than min_free_bytes was free at the last write. */
 bool store_disk_full(const struct store *s);
 #define STORE_DISK_FULL                                                                              \
-    "the datastore's disk is full (no space or no inodes left): new objects are rejected, and deletes " \
+    "the store's disk is full (no space or no inodes left): new objects are rejected, and deletes " \
     "still work. Delete the pods or PersistentVolumeClaims that fill it"
 
 struct store_stats {

@@ -65,7 +65,7 @@ static void tell_disk(struct store_alarm *m, struct plan *p, struct arena *a)
 {
     if (!store_disk_full(m->store)) {
         if (m->full_told_s)
-            plan_event(p, own_node(m, a), "Normal", "StoreDiskHasRoom", "store", "the datastore's disk has room again");
+            plan_event(p, own_node(m, a), "Normal", "StoreDiskHasRoom", "store", "the store's disk has room again");
         m->full_told_s = 0;
     } else if (!m->full_told_s || plan_now_s(p) - m->full_told_s >= AGAIN_S) {
         m->full_told_s = plan_now_s(p);

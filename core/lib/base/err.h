@@ -44,7 +44,7 @@
     X(PERM, 27, "not permitted", 403, "Forbidden")                                                 \
     X(CLOSED, 28, "closed", 503, "ServiceUnavailable")                                             \
     X(BUSY, 29, "busy", 503, "ServiceUnavailable")                                                 \
-    X(QUOTA, 30, "datastore quota exceeded", 507, "InternalError")
+    X(QUOTA, 30, "store quota exceeded", 507, "InternalError")
 
 enum err_code {
 #define X(name, number, text, status, reason) E_##name = number,

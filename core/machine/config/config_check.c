@@ -328,7 +328,7 @@ const char *config_check_whole(struct config_value *v)
     if (c->datastore[0] && c->etcd_listen.family)
         return config_blame(
             v, "store",
-            "either etcd_listen (built-in datastore) or etcd (external datastore), not both");
+            "either etcd_listen (built-in store) or etcd (external store), not both");
     if (c->join.role && c->ca_pem[0])
         return config_blame(
             v, "ca", "either ca or join, not both: a joining node uses the CA of its cluster");

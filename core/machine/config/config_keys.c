@@ -116,9 +116,9 @@ const struct config_key config_keys[] = {
      .description = "passphrase (12 to 255 bytes) that encrypts the cluster's keys in each backup"},
     {"restore", .type = CONFIG_TEXT, .fixed = true, KEEP(restore), .expected = "the path of a file",
      .description =
-         "backup to restore when the node has no datastore yet: a path on a Linux host; on the "
+         "backup to restore when the node has no store yet: a path on a Linux host; on the "
          "appliance, a file next to `keelson.yaml`, or `KEELSON-BACKUP` for the partition that "
-         "`keelson restore` adds. Ignored once a datastore exists"},
+         "`keelson restore` adds. Ignored once a store exists"},
 
     {"encryption", .type = CONFIG_OBJECT},
     {"encryption.tpm", .type = CONFIG_BOOL, .fixed = true, .default_text = "`true`",
@@ -521,13 +521,13 @@ const struct config_key config_keys[] = {
                  "TLS nor authentication)",
      .default_text = "off",
      .description =
-         "loopback `ADDRESS:PORT` on which the built-in datastore serves the etcd v3 API"},
+         "loopback `ADDRESS:PORT` on which the built-in store serves the etcd v3 API"},
     {"store.etcd", .type = CONFIG_OBJECT, .fixed = true, KEEP(datastore),
      .secret = ROLE_SOCKET_DATASTORE, .check = config_check_etcd},
     {"store.etcd.endpoints", .type = CONFIG_LIST, .required = true, .min = 1,
      .max = DATASTORE_ENDPOINTS, .expected = "1 to 8 etcd endpoints",
-     .default_text = "the built-in datastore",
-     .description = "endpoints of an external etcd cluster to use as the datastore. Several "
+     .default_text = "the built-in store",
+     .description = "endpoints of an external etcd cluster to use as the store. Several "
                     "control plane nodes can share it if they have the same `ca`"},
     {"store.etcd.endpoints[]", .type = CONFIG_TEXT, .ok = config_etcd_endpoint_ok,
      .expected = "https://HOST:PORT (or http://)"},

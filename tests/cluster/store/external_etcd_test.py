@@ -198,7 +198,7 @@ def writes_go_on_without_one_member(w):
 def all_of_etcd_stops_and_comes_back(w):
     w.etcd.kill()
     until(lambda: "connection refused" in w.a.text(), what="it says so")
-    until(lambda: b"datastore does not respond" in w.b.request("GET", "/readyz?verbose")[2], what="so does /readyz")
+    until(lambda: b"store does not respond" in w.b.request("GET", "/readyz?verbose")[2], what="so does /readyz")
     expect(w.a.api.text("/api/v1/namespaces/default/configmaps/first?resourceVersion=0"), "what is known is still served")
     w.etcd.start()
     w.a.put_when_possible("after")

@@ -51,7 +51,7 @@ def slow_disks(h: hosts.Hosts) -> None:
             write(h, node)
         until(lambda: h.api().text("/problems"), lambda text: text.count("disk is slow") == 3)
         report = health(h, "node1")
-    notes = [line for line in report.splitlines() if line.startswith("Note: member") and "the datastore's disk is slow" in line]
+    notes = [line for line in report.splitlines() if line.startswith("Note: member") and "the store's disk is slow" in line]
     expect(all(node in "".join(notes) for node in h.hosts), report)
     expect(elections(h) == before, "there was an election")
     expect(metric(h, "node1", "etcd_disk_wal_fsync_duration_seconds_sum") >= 9, "the fsync time is not counted")

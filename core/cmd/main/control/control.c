@@ -263,7 +263,7 @@ static int open_directory(struct control *c, struct err *err)
 {
     c->dir_fd = role_env_socket(c->env, ROLE_SOCKET_DIR);
     int etcd = role_env_socket(c->env, ROLE_SOCKET_DATASTORE);
-    int rc = c->dir_fd < 0 ? err_set(err, E_NOT_FOUND, "datastore directory: %s", err_text(E_NOT_FOUND)) : 0;
+    int rc = c->dir_fd < 0 ? err_set(err, E_NOT_FOUND, "store directory: %s", err_text(E_NOT_FOUND)) : 0;
     if (rc == 0 && (rc = restoring_open(&c->restoring, c->dir_fd, err)) == 0)
         rc = backups_open(c->env->loop, c->dir_fd, &c->backups, err);
     struct url_client *urls;
@@ -297,7 +297,7 @@ static int open_store(struct control *c, struct seal *seal, struct err *err)
     int rc = disk_dir_open(c->dir_fd, &o.disk);
     if (rc < 0) {
         seal_free(seal);
-        return err_set(err, -rc, "datastore directory: %s", err_text(rc));
+        return err_set(err, -rc, "store directory: %s", err_text(rc));
     }
     o.seal = seal;
     o.transport = peers_transport(c->peers);

@@ -248,7 +248,7 @@ static int start_clients(struct control_lead *l, struct err *err)
     if ((rc = token_renewal_new(l->o.api, &l->tokens)) < 0)
         return err_set(err, -rc, "token renewal: %s", err_text(rc));
     if ((rc = store_alarm_new(l->o.store, l->o.env->start.node_name, &l->client, quota_report, l->o.api, &l->alarm)) < 0)
-        return err_set(err, -rc, "datastore alarm: %s", err_text(rc));
+        return err_set(err, -rc, "store alarm: %s", err_text(rc));
     return 0;
 }
 

@@ -24,7 +24,7 @@ static const double seconds[DISK_SYNC_BUCKETS + 1] = {0.001, 0.002, 0.004, 0.008
                                                       0.032, 0.064, 0.128, 0.256, 0.512,
                                                       1.024, 2.048, 4.096, 8.192, 0};
 static const struct metric_spec sync_spec = {"etcd_disk_wal_fsync_duration_seconds",
-                                             "Duration of the datastore's fsync calls in seconds.",
+                                             "Duration of the store's fsync calls in seconds.",
                                              METRIC_HISTOGRAM, NULL, seconds};
 static const struct metric_spec busy_spec = {
     "keelson_loop_busy_seconds",
@@ -93,7 +93,7 @@ static void check_disk(struct latency *l)
     if (replica_disk_stuck(l->store))
         api_problem_set(
             l->api, "disk-stuck", API_PROBLEM,
-            "the datastore's disk has completed no write for over %d s: check or replace it",
+            "the store's disk has completed no write for over %d s: check or replace it",
             REPLICA_DISK_STUCK_MS / 1000);
     else
         api_problem_clear(l->api, "disk-stuck");
@@ -107,7 +107,7 @@ static void check_disk(struct latency *l)
         return;
     if (l->sync_ms)
         api_problem_set(l->api, "disk-slow", API_WARNING,
-                        "the datastore's disk is slow: fsync takes about %lld ms, and every write "
+                        "the store's disk is slow: fsync takes about %lld ms, and every write "
                         "waits for it. Move other load off the disk, or use a faster one",
                         (long long)l->sync_ms);
     else

@@ -35,7 +35,7 @@ static int choose(int dir, struct err *err)
     uint64_t seed;
     int rc = disk_dir_open(dir, &disk);
     if (rc < 0)
-        return err_set(err, -rc, "datastore directory: %s", err_text(rc));
+        return err_set(err, -rc, "store directory: %s", err_text(rc));
     crypto_random(&seed, sizeof seed);
     rc = survivor_choose(&disk, seed, err);
     disk.ops->done(disk.ctx);

@@ -271,7 +271,7 @@ static void respond(struct api_request *r, const struct store_result *result)
     const struct json *response = r->console_login->response;
     if (result->rc == -E_UNAVAILABLE)
         fail_status(r, 503, "ServiceUnavailable", NULL,
-                    "login links and logout need quorum, and the datastore has no leader: see "
+                    "login links and logout need quorum, and the store has no leader: see "
                     "`keelson health`");
     else if (result->rc < 0)
         fail_store(r, result->rc);

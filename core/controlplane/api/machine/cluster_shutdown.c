@@ -328,7 +328,7 @@ void cluster_shutdown_handle(struct api_request *r)
     if (r->without_quorum)
         fail_code(r, -E_UNAVAILABLE,
                   arena_printf(&r->arena,
-                               "the datastore has no quorum: run `keelson shutdown NODE` for each "
+                               "the store has no quorum: run `keelson shutdown NODE` for each "
                                "node that is still on, and for %s last",
                                r->api->node_name));
     else if (cstr_eq(r->url.verb, "create"))

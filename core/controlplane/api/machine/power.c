@@ -370,13 +370,13 @@ static void pass_to_node(const struct power *p)
         to.host = r->api->node_addr;
     } else if (rc < 0) {
         refuse(p,
-               "the datastore has no quorum, and %s has no address for such a node: check the "
+               "the store has no quorum, and %s has no address for such a node: check the "
                "name, or press the machine's power button",
                r->api->node_name);
         return;
     }
     if (r->dry_run) {
-        request_warn(r, "the datastore has no quorum: the request goes directly to the node");
+        request_warn(r, "the store has no quorum: the request goes directly to the node");
         const struct maintenance m = machine_lock_state(p->w);
         const char *hazard = maintenance_check_volumes(
             &m, (struct maintenance_request){json_path_cstr(p->node, "metadata.name"),

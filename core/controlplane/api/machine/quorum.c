@@ -97,7 +97,7 @@ static void explain_leader(struct api *api, unsigned here, unsigned all, struct 
     if (m)
         put_member(api, m, out);
     buf_printf(out, "%s is the leader, %u of %u voting members are connected to %s, revision %lld, %llu MB free "
-                    "for its datastore",
+                    "for its store",
                m ? "" : "another", here, all, api->node_name, (long long)store_revision(api->store),
                (unsigned long long)(stats.free_bytes / 1000000));
     if (store_disk_full(api->store))
@@ -110,7 +110,7 @@ static void explain_missing(struct api *api, unsigned here, unsigned all, struct
     const char *between = "";
     uint64_t term, index;
     survivor_log_end(api->store, &term, &index);
-    buf_printf(out, "the datastore has lost quorum: only %u of %u voting members are reachable from %s, whose log "
+    buf_printf(out, "the store has lost quorum: only %u of %u voting members are reachable from %s, whose log "
                     "ends at %llu.%llu. Missing: ", here, all, api->node_name, (unsigned long long)term, (unsigned long long)index);
     for (uint32_t i = 0; i < m->count; i++)
         if (!quorum_is_connected(api, &m->at[i])) {
@@ -141,8 +141,8 @@ static void explain_external(const struct api *api, struct buf *out)
     struct store_stats s;
     store_stats(api->store, &s);
     buf_puts(out, s.etcd.full                ? STORE_ETCD_FULL
-                  : store_leader(api->store) ? "the external datastore responds"
-                                             : "the external datastore does not respond");
+                  : store_leader(api->store) ? "the external store responds"
+                                             : "the external store does not respond");
 }
 
 void quorum_explain(struct api *api, struct buf *out)
@@ -163,7 +163,7 @@ void quorum_explain(struct api *api, struct buf *out)
                          "one of them: kubectl patch member %s --type merge -p '{\"spec\":{\"address\":\"%s\"}}'", api->node_name, api->node_name,
                     api->replicas.address);
     else
-        buf_printf(out, "the datastore has no leader yet: %u of %u voting members are connected and an election is "
+        buf_printf(out, "the store has no leader yet: %u of %u voting members are connected and an election is "
                         "in progress", here, all);
 }
 

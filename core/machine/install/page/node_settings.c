@@ -188,7 +188,7 @@ static void drop_secrets(struct selection *s)
                    arena_printf(s->arena, "registries: the login to %s", json_path_cstr(r, "host")),
                    NULL, "backups lack passwords: enter registries again");
     }
-    drop(s, "store.etcd", "a restore uses the built-in datastore");
+    drop(s, "store.etcd", "a restore uses the built-in store");
     for (const struct json *v = json_first(s->values), *next; v; v = next) {
         next = v->next;
         if (is_redacted(v) && s->of_file)

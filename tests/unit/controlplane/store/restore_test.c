@@ -119,7 +119,7 @@ static void a_directory_with_a_store_is_refused(void **state)
     assert_int_equal(node_put(&f->new, "mine", "1"), 0);
     node_close(&f->new);
     assert_int_equal(open_new(f, true), -E_EXISTS);
-    assert_non_null(strstr(f->new.err.text, "already contains a datastore"));
+    assert_non_null(strstr(f->new.err.text, "already contains a store"));
     assert_int_equal(open_new(f, false), 0);
     assert_string_equal(node_get(&f->new, "mine"), "1");
 }
