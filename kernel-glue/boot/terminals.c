@@ -2,6 +2,7 @@
 #include "kernel-glue/boot/terminals.h"
 
 #include <fcntl.h>
+#include <sys/ioctl.h>
 #include <termios.h>
 #include <unistd.h>
 
@@ -40,4 +41,10 @@ int terminal_open(const char *name)
     mode.c_cflag |= CLOCAL;
     tcsetattr(fd, TCSANOW, &mode);
     return fd;
+}
+
+size_t terminal_columns(int fd)
+{
+    struct winsize size;
+    return ioctl(fd, TIOCGWINSZ, &size) < 0 ? 0 : size.ws_col;
 }

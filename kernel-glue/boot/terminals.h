@@ -18,4 +18,7 @@ size_t terminals_list(char ret_names[TERMINALS_MAX][TERMINAL_NAME_BYTES]);
  * output. Returns -1 if it cannot be opened or has no hardware behind it. */
 int terminal_open(const char *name);
 
+/* Returns 0 if the terminal does not know its width. */
+size_t terminal_columns(int fd);
+
 #endif

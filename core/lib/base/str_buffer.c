@@ -82,3 +82,18 @@ void str_shorten_append(char *dst, size_t size, const char *fmt, ...)
         mark_shortened(dst, size);
     va_end(ap);
 }
+
+void str_wrap_lines(char *text, size_t bytes, size_t columns)
+{
+    size_t line = 0, space = 0;
+    for (size_t i = 0; i < bytes; i++) {
+        if (text[i] == '\n' || text[i] == '\r')
+            line = i + 1;
+        else if (text[i] == ' ')
+            space = i;
+        if (i >= line + columns && space > line) {
+            text[space] = '\n';
+            line = space + 1;
+        }
+    }
+}

@@ -33,4 +33,7 @@ void str_shorten_format(char *dst, size_t size, const char *fmt, ...) PRINTF_LIK
 void str_shorten_vformat(char *dst, size_t size, const char *fmt, va_list ap) PRINTF_LIKE(3, 0);
 void str_shorten_append(char *dst, size_t size, const char *fmt, ...) PRINTF_LIKE(3, 4);
 
+/* Breaks lines of more than `columns` bytes between words, by replacing a space with '\n'. */
+void str_wrap_lines(char *text, size_t bytes, size_t columns);
+
 #endif

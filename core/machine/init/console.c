@@ -199,7 +199,12 @@ static bool send_screen(struct console *c, struct console_terminal *t, bool chan
     }
     if (t->sent_bytes == c->screen_bytes)
         return true;
-    ssize_t n = write(t->fd, c->screen + t->sent_bytes, c->screen_bytes - t->sent_bytes);
+    char text[sizeof c->screen];
+    const size_t columns = terminal_columns(t->fd); /* a serial port has none */
+    memcpy(text, c->screen, c->screen_bytes);
+    if (columns)
+        str_wrap_lines(text, c->screen_bytes, columns);
+    ssize_t n = write(t->fd, text + t->sent_bytes, c->screen_bytes - t->sent_bytes);
     if (n < 0)
         return errno == EAGAIN; /* output is stopped: the next refresh tries again */
     t->sent_bytes += (size_t)n;

@@ -191,6 +191,11 @@ int terminal_open(const char *name)
     return fd_new((struct open_file){.kind = FILE_TERMINAL});
 }
 
+size_t terminal_columns(int fd)
+{
+    return 0;
+}
+
 int disks_watch_errors(const char *where, int *ret_fd, struct err *err)
 {
     *ret_fd = fd_new((struct open_file){0});

@@ -47,12 +47,21 @@ static void shortening_keeps_whole_characters(void **state)
     assert_string_equal(text, "a\u20ac...");
 }
 
+static void lines_break_between_words(void **state)
+{
+    (void)state;
+    char text[] = "one five\r\none two three four\r\nunbreakable a b\r\n12345678 9";
+    str_wrap_lines(text, strlen(text), 8);
+    assert_string_equal(text, "one five\r\none two\nthree\nfour\r\nunbreakable\na b\r\n12345678\n9");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(format_fails_one_byte_past_the_buffer),
         cmocka_unit_test(shortened_text_is_marked),
         cmocka_unit_test(shortening_keeps_whole_characters),
+        cmocka_unit_test(lines_break_between_words),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
