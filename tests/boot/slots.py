@@ -285,6 +285,7 @@ def registry(n: Node) -> None:
         cluster.retry(lambda: socket.create_connection(("127.0.0.1", n.registry_port), 2).close())
         for heading in ("Create a signing key", "Publish a release", "Check a node"):
             shell.run(PAGE, heading)
+        shell.run("docs/reference/upgrades.md", "Upload a release")
         n.request(version, image=f"{n.registry}/keelson:missing")
         n.reaches("Refused", "failed to pull image")
         n.request(version, image=f"{n.registry}/keelson:{version}")

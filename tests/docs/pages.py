@@ -70,6 +70,7 @@ RUN_BY = {
     "docs/operate/notifications.md": "tests/cluster/machine/notify_test.py",
     "docs/operate/upgrade.md": "tests/boot/commands_long.py",
     "docs/reference/upgrades.md": "tests/boot/upgrade_guide.py",
+    "docs/reference/upgrades.md#Upload a release": "tests/boot/slots.py",
     "docs/operate/web-console.md": "tests/cluster/ui/console_test.py",
     "docs/operate/web-console.md#With kubectl alone": "tests/cluster/ui/setup_long.py",
     "docs/operate/releases.md": "tests/boot/slots.py",

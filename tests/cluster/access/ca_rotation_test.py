@@ -6,6 +6,7 @@ docs/operate/certificates.md. Arguments select the steps after the first by thei
 import http.client
 import json
 import os
+import re
 import shutil
 import ssl
 import subprocess
@@ -245,9 +246,8 @@ def rotation(h: hosts.Hosts) -> None:
     expect("keelson 1-" in openssl(h, "x509", "-noout", "-issuer", "-in", data(h, WORKER, "node/client.pem")), "the issuer")
     expect(before == {name: h.roles(name)["node"] for name in h.hosts}, "a kubelet has restarted")
     expect(not any(os.path.exists(data(h, name, "keys/ca.key")) for name in h.controls), "the previous key is still there")
-    expect('state="previous"' in guide(h, "Check expiry"), "the metric")
-    health = subprocess.run([h.binary, "health", "--kubeconfig", h.kubeconfig("node1")], capture_output=True, text=True, timeout=DEADLINE)
-    expect("Expiry: the cluster CA 20" in health.stdout and f"certificate of {WORKER}" in health.stdout, health.stdout)
+    expect(re.search('keelson_ca_expiration.*state="previous"', kubectl(h, "get", "--raw", "/metrics")), "the metric")
+    expect(f"certificate of {WORKER}" in guide(h, "Check expiry"), "the worker's certificate")
 
 
 def off_meanwhile(h: hosts.Hosts) -> None:
