@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Upstream's kube-scheduler as a second scheduler, with the bindings of upstream's guide "Configure Multiple
-Schedulers", in a cluster that the last release has created. Needs `image/prerequisites kubeadm`."""
+Schedulers", in a cluster that the last release has created."""
 
 import json
 import os
@@ -11,9 +11,11 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "lib"))
 import released_build  # noqa: E402
+import upstream_worker  # noqa: E402
 from api_client import Object  # noqa: E402
 from control import TOP, Control, expect, link_binary, run  # noqa: E402
 from pods import same, thing  # noqa: E402
+from steps import Skip  # noqa: E402
 from waiting import DEADLINE, until  # noqa: E402
 
 SCHEDULER = Path(TOP, "build/tools/kubernetes/bin/kube-scheduler")
@@ -108,8 +110,10 @@ def it_leads_and_binds_a_pod_and_its_volume(c: Control) -> None:
 
 
 if __name__ == "__main__":
-    if not SCHEDULER.exists():
-        print("ok a second scheduler # SKIP install kube-scheduler with `image/prerequisites kubeadm`")
+    try:
+        upstream_worker.find_programs()
+    except Skip as why:
+        print(f"ok a second scheduler # SKIP {why}")
         sys.exit(0)
     STEPS = the_last_release_starts, an_upgrade_extends_the_roles_despite_a_policy, it_leads_and_binds_a_pod_and_its_volume
     run(Control(), [(step.__name__.replace("_", " "), step) for step in STEPS])
