@@ -36,11 +36,11 @@ def enter_namespaces(directory: Path) -> None:
         host_files.write(f"{place}/cgroup.subtree_control", f"+{controller}")
     os.chdir(directory)
     shell(f"""
-        chmod 755 .; mkdir etc work bin programs
+        chmod 755 .; mkdir bin programs
         for package in podman slirp4netns; do cp -R "{UNPACKED}/$package/usr/"*bin/* programs; done
         cp "{UNPACKED}/podman/usr/lib/podman/rootlessport" programs
-        mount -t overlay -o lowerdir=/etc,upperdir=etc,workdir=work overlay /etc
-        for dir in /run /var/lib /dev/shm /dev/net /opt /sys/fs/cgroup; do mount -t tmpfs -o mode=755 test $dir; done
+        for dir in etc opt; do mkdir $dir $dir.work; mount -t overlay -o lowerdir=/$dir,upperdir=$dir,workdir=$dir.work overlay /$dir; done
+        for dir in /run /var/lib /dev/shm /dev/net /sys/fs/cgroup; do mount -t tmpfs -o mode=755 test $dir; done
         chmod 1777 /dev/shm; mknod -m 666 /dev/net/tun c 10 200
         mount -t cgroup2 cgroup2 /sys/fs/cgroup
         mount --make-rshared /

@@ -18,8 +18,9 @@ import pods
 import s3
 from pods import same, thing
 from volume_backups import BACKUPS, NAMESPACE, NEVER, VERSION, in_shop, shop_of
-from waiting import STABLE_LEADER, retry, until
+from waiting import DEADLINE, STABLE_LEADER, retry, until
 
+OTHER_BACKUP_WAIT_SECONDS = 180  # for the lost target of `beside`, which could have a newer backup
 w = World()
 world: dict[str, Any] = {}
 
@@ -98,7 +99,7 @@ def missing_volumes_come_back_as_of_the_restored_backup(h: hosts.Hosts) -> None:
     h.start("node1")
     h.api().delete("node", "node2")
     until(lambda: {name: (r["spec"]["backupName"], r["spec"].get("time"), r.get("status", {}).get("phase")) for name, r in restores(h).items()},
-          lambda found: found == dict.fromkeys(("data", "idle"), ("daily", world["time"], "Succeeded")))
+          lambda found: found == dict.fromkeys(("data", "idle"), ("daily", world["time"], "Succeeded")), OTHER_BACKUP_WAIT_SECONDS + DEADLINE)
     retry(h.load_images)
     shop.start("idle", "idle")
     same((until(lambda: shop.run("data", "cat /tmp/first")), shop.run("idle", "cat /v/version")), ("1\n", "1\n"))
