@@ -35,6 +35,10 @@ def put_credentials(h: hosts.Hosts, name: str, key_id: str, key: str) -> None:
                    "metadata": {"name": name, "namespace": "kube-system"}})
 
 
+def snapshot_keys() -> set[str]:
+    return {key for key in world["seaweed"].keys() if "/snapshots/" in key}
+
+
 def restores(h: hosts.Hosts) -> dict[str, Any]:
     return {r["metadata"]["name"]: r for r in h.api().list("volumerestores", NAMESPACE)}
 
@@ -91,7 +95,7 @@ def missing_volumes_come_back_as_of_the_restored_backup(h: hosts.Hosts) -> None:
     for pod in "data", "intact":
         shop.run(pod, "echo 2 >/v/version")
     until(lambda: shop.back_up("daily", "data", "idle", "intact"), lambda at: at > world["time"])
-    world["snapshots"] = {key for key in world["seaweed"].keys() if "/snapshots/" in key}
+    world["snapshots"] = snapshot_keys()
     h.kill("node1")
     h.kill("node2")
     h.wipe("node1")
@@ -117,8 +121,8 @@ def backups_go_on_and_prune_nothing_of_the_predecessor(h: hosts.Hosts) -> None:
     h.api().patch(BACKUPS, "daily", {"spec": {"s3": {"keep": 1}}})
     for _ in range(2):
         shop_of(h).back_up("daily", "data", "idle", "intact")
-    snapshots = {key for key in world["seaweed"].keys() if "/snapshots/" in key}
-    same((world["snapshots"] - snapshots, len(snapshots - world["snapshots"])), (set(), 3))
+    snapshots = until(snapshot_keys, lambda keys: len(keys - world["snapshots"]) == 3, what="the nodes' pruning")
+    same(world["snapshots"] - snapshots, set())
 
 
 hosts.enter_namespace()
