@@ -50,9 +50,20 @@ def take_inventory(churn: Churn) -> Inventory:
     return inventory
 
 
+def take_steady_inventory(churn: Churn) -> Inventory:
+    """In its first seconds, a cluster still opens connections, and its links' IPv6 addresses are tentative."""
+    samples = [Inventory()]
+
+    def is_steady() -> bool:
+        samples.append(take_inventory(churn))
+        return samples[-1] == samples[-2]
+    until(is_steady, what="a steady inventory", pause=10)
+    return samples[-1]
+
+
 def nothing_stays(h: hosts.Hosts) -> None:
     churn = Churn(h, SEED)
-    before, processes = take_inventory(churn), churn.processes()
+    before, processes = take_steady_inventory(churn), churn.processes()
     churn.play(ROUNDS)
     until(lambda: dict(take_inventory(churn) - before), lambda more: not more, REST_SECONDS, what="no more than before", pause=10)
     assert churn.processes() == processes, "a process has restarted"
