@@ -327,8 +327,7 @@ const char *config_check_whole(struct config_value *v)
     const struct config *c = v->config;
     if (c->datastore[0] && c->etcd_listen.family)
         return config_blame(
-            v, "store",
-            "either etcd_listen (built-in store) or etcd (external store), not both");
+            v, "store", "either etcd_listen (built-in store) or etcd (external store), not both");
     if (c->join.role && c->ca_pem[0])
         return config_blame(
             v, "ca", "either ca or join, not both: a joining node uses the CA of its cluster");

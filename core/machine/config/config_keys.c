@@ -520,8 +520,7 @@ const struct config_key config_keys[] = {
      .expected = "a loopback address with a port, like 127.0.0.1:2379 (this etcd API has neither "
                  "TLS nor authentication)",
      .default_text = "off",
-     .description =
-         "loopback `ADDRESS:PORT` on which the built-in store serves the etcd v3 API"},
+     .description = "loopback `ADDRESS:PORT` on which the built-in store serves the etcd v3 API"},
     {"store.etcd", .type = CONFIG_OBJECT, .fixed = true, KEEP(datastore),
      .secret = ROLE_SOCKET_DATASTORE, .check = config_check_etcd},
     {"store.etcd.endpoints", .type = CONFIG_LIST, .required = true, .min = 1,

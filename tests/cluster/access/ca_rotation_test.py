@@ -247,6 +247,7 @@ def rotation(h: hosts.Hosts) -> None:
     expect(before == {name: h.roles(name)["node"] for name in h.hosts}, "a kubelet has restarted")
     expect(not any(os.path.exists(data(h, name, "keys/ca.key")) for name in h.controls), "the previous key is still there")
     expect(re.search('keelson_ca_expiration.*state="previous"', kubectl(h, "get", "--raw", "/metrics")), "the metric")
+    subprocess.run([h.binary, "health", "--wait", "--kubeconfig", h.kubeconfig("node1")], check=True, timeout=DEADLINE)
     expect(f"certificate of {WORKER}" in guide(h, "Check expiry"), "the worker's certificate")
 
 

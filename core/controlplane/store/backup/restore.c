@@ -147,7 +147,7 @@ int restore_begin(struct store *s, struct err *err)
     if (c.any && !c.marked)
         return err_set(err, E_EXISTS,
                        "the store directory already contains a store; a backup can only be restored into an "
-                       "empty one. Move it away to restore the backup");
+                       "empty directory. Move it away to restore the backup");
     if ((rc = read_backup(s, err)) < 0 || (rc = mark(s, err)) < 0)
         return rc;
     return clear(s, &c, err);

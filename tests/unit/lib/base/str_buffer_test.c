@@ -52,7 +52,8 @@ static void lines_break_between_words(void **state)
     (void)state;
     char text[] = "one five\r\none two three four\r\nunbreakable a b\r\n12345678 9";
     str_wrap_lines(text, strlen(text), 8);
-    assert_string_equal(text, "one five\r\none two\nthree\nfour\r\nunbreakable\na b\r\n12345678\n9");
+    assert_string_equal(text,
+                        "one five\r\none two\nthree\nfour\r\nunbreakable\na b\r\n12345678\n9");
 }
 
 int main(void)
