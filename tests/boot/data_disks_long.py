@@ -250,7 +250,7 @@ PARTS = {
 
 
 def main() -> int:
-    failed, done = False, set()
+    failed, printed = False, {}
     for name in sys.argv[1:] or PARTS:
         config, part = PARTS[name]
         m = Machine(name, config)
@@ -258,10 +258,10 @@ def main() -> int:
             if not all(steps.attempt(step.__name__.replace("_", " "), step, m) for step in part):  # each builds on the last
                 failed = True
                 print("".join(f"# {line}\n" for line in m.console().splitlines()[-40:]))
-            done |= m.shell.done
+            printed |= m.shell.printed
         finally:
             m.down()
-    m.shell.done = done
+    m.shell.printed = printed
     return int(failed or not (sys.argv[1:] or steps.attempt("all commands of the guide were run", m.shell.check_all_run,
                                                             "tests/boot/data_disks_long.py")))
 

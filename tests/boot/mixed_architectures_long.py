@@ -98,8 +98,7 @@ class Mixed:
     def upgrade(self, index: int) -> None:
         """By that block of the guide. Two control plane nodes need a flag that the guide's cluster does not."""
         block, = (b for b in pages.commands(PAGE) if b.heading == "Upgrade a mixed cluster" and b.index == index)
-        self.shell.script(f"{block.text.strip()} --allow-quorum-loss", str(block), 2 * NODE_S)
-        self.shell.done.add(block)
+        self.shell.run_block(block, f"{block.text.strip()} --allow-quorum-loss", 2 * NODE_S)
         versions = {name: m["status"]["version"] for name, m in self.items("nodemachines").items()}
         assert versions == dict.fromkeys(NODES, self.shell.env["VERSION"]), versions
         cluster.retry(self.check_serving, NODE_S // 2, pause=5)

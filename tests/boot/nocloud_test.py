@@ -47,9 +47,8 @@ def an_invalid_volume_starts_nothing_and_says_why(g: Guest) -> None:
 def the_volume_of_the_guide_gives_name_address_and_ca(g: Guest) -> None:
     shell = pages.Shell(str(g.dir))
     [block] = pages.commands(PAGE)
-    shell.script(block.text.replace("192.0.2.10:6443", f"127.0.0.1:{g.port}").replace("192.0.2.10/", "10.0.2.15/")
-                 .replace("192.0.2.1}]", "10.0.2.2}]\n    wakeonlan: true\n    nameservers: {search: [Home.Test, a_b]}"))
-    shell.done.add(block)
+    shell.run_block(block, block.text.replace("192.0.2.10:6443", f"127.0.0.1:{g.port}").replace("192.0.2.10/", "10.0.2.15/")
+                    .replace("192.0.2.1}]", "10.0.2.2}]\n    wakeonlan: true\n    nameservers: {search: [Home.Test, a_b]}"))
     shell.check_all_run("tests/boot/nocloud_test.py")
     g.credentials = shell.dir / "node1/admin.kubeconfig"
     g.monitor(f"change cd {shell.dir}/seed.iso raw")

@@ -153,7 +153,7 @@ def guides(tmp: Path) -> None:
     """every command of the guides has run"""
     shell = pages.Shell(str(tmp))
     texts = BLOCKS_RUN.read_text().splitlines()
-    shell.done = {block for page in pages.all_pages() for block in pages.commands(page) if repr(block.text) in texts}
+    shell.printed = {block: [""] for page in pages.all_pages() for block in pages.commands(page) if repr(block.text) in texts}
     shell.check_all_run("tests/boot/release_long.py")
 
 
@@ -161,7 +161,7 @@ def use(step: Callable[[release_use.Machine], None], download: release_use.Downl
     machine = release_use.Machine(download)
     try:
         step(machine)
-        record_blocks(*machine.shell.done)
+        record_blocks(*machine.shell.printed)
     finally:
         (BUILD / f"{download.arch}-{step.__name__}.log").write_text(machine.console())
         machine.down()

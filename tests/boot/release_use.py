@@ -163,8 +163,7 @@ def upgrade(m: Machine) -> None:
     m.boot(m.dir / "keelson.img")
     m.wait_node()
     block, = (b for b in pages.commands(PAGE) if b.heading == "Upgrade a cluster")
-    m.shell.script(block.text, str(block), PATIENCE_S)
-    m.shell.done.add(block)
+    m.shell.run_block(block, seconds=PATIENCE_S)
     m.runs_a_first_app()
 
 

@@ -223,20 +223,22 @@ class Shell:
         self.env["KUBECACHEDIR"] = os.path.join(directory, "kubectl-cache")
         self.env["PATH"] = f"{self.dir}/build:{self.env['PATH']}"  # for keelson, as docs/README.md says
         self.env.update(KEELSON_IMG="build/keelson.img", KEELSON_ISO="build/keelson.iso", KEELSON_NETBOOT="build/keelson-netboot.efi")
-        self.done: set[Block] = set()
         self.printed: dict[Block, list[str]] = {}  # by each run
 
     def run(self, page: str, heading: str, index: int | None = None) -> str:
         """Runs the blocks under a heading, or one of them. Returns their output."""
         chosen = [b for b in commands(page) if b.heading == heading and index in (None, b.index)]
         assert chosen, f"{page} has no commands under '{heading}'"
-        for block in chosen:
-            self.printed.setdefault(block, []).append(self.script(block.text, str(block)))
-            if record := os.environ.get("MANUAL_OUTPUTS"):
-                with open(record, "a") as f:
-                    f.write(f"## {page}#{heading}#{block.index}\n{self.printed[block][-1][-3000:]}\n")
-        self.done.update(chosen)
-        return "".join(self.printed[block][-1] for block in chosen)
+        return "".join(self.run_block(block) for block in chosen)
+
+    def run_block(self, block: Block, text: str = "", seconds: int = 0) -> str:
+        """text: the block's commands, adapted to the test's machines."""
+        output = self.script(text or block.text, str(block), seconds)
+        self.printed.setdefault(block, []).append(output)
+        if record := os.environ.get("MANUAL_OUTPUTS"):
+            with open(record, "a") as f:
+                f.write(f"## {block.page}#{block.heading}#{block.index}\n{output[-3000:]}\n")
+        return output
 
     def script(self, text: str, name: str = "test", seconds: int = 0) -> str:
         # Output goes to a file: a daemon that a command starts would hold a pipe open.
@@ -256,9 +258,9 @@ class Shell:
 
     def check_all_run(self, test: str) -> None:
         own = [b for page in all_pages() for b in commands(page) if b.test == test]
-        left = [str(b) for b in own if b not in self.done]
+        left = [str(b) for b in own if b not in self.printed]
         assert not left, f"these blocks were not run: {left}"
         for block, shown in ((b, shown_output(b)) for b in own):
-            runs = self.printed.get(block, [""])  # a test may repeat a block until the cluster has settled
+            runs = self.printed[block]  # a test may repeat a block until the cluster has settled
             if shown and all(lines_missing(shown.text, run) for run in runs):
                 raise AssertionError(f"{shown}: {lines_missing(shown.text, runs[-1])} is not in the output:\n{runs[-1][-2000:]}")
