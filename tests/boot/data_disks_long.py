@@ -250,7 +250,8 @@ PARTS = {
 
 
 def main() -> int:
-    failed, printed = False, {}
+    failed = False
+    printed: dict[pages.Block, list[str]] = {}
     for name in sys.argv[1:] or PARTS:
         config, part = PARTS[name]
         m = Machine(name, config)

@@ -11,6 +11,7 @@ from pathlib import Path
 from data_disks_long import Machine
 
 import cluster  # noqa: E402
+import pages  # noqa: E402
 import pods  # noqa: E402
 import steps  # noqa: E402
 from pc import MIB, run  # noqa: E402
@@ -489,7 +490,8 @@ PARTS = {
 
 
 def main() -> int:
-    failed, printed = False, {}
+    failed = False
+    printed: dict[pages.Block, list[str]] = {}
     for name in sys.argv[1:] or PARTS:
         config, part = PARTS[name]
         m = Mirrored(f"mirror-{name}", config)

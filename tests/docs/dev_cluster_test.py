@@ -16,7 +16,7 @@ PAGE = "docs/develop/dev-cluster.md"
 
 class Terminal(pages.Shell):
     def __init__(self, host: dev_host.Host) -> None:
-        self.host, self.user, self.done, self.printed = host, host.user, set(), {}
+        self.host, self.user, self.printed = host, host.user, {}
         for suffix in "", "-pasta":
             os.rename(self.user.binary + suffix, self.user.home / f"keelson-1.0.0-amd64{suffix}")
         (self.user.home / "app.tar").write_bytes(dev_host.archive("busybox"))
