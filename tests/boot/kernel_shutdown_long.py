@@ -10,6 +10,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
 import cluster  # noqa: E402
 import pods  # noqa: E402
 import steps  # noqa: E402
+from beds import FIRST  # noqa: E402
 from installer_test import installer_initramfs  # noqa: E402
 from kernel_shutdown import overheat, start_witness, thermal_zone  # noqa: E402
 from pc import Pc  # noqa: E402
@@ -35,6 +36,14 @@ def repeated_requests_keep_the_stages_and_a_power_off_wins(pc: Pc) -> None:
               ["Keelson: restarting", "Keelson: powering off", "workload has ended", "critical has ended"])
 
 
+def the_power_button_is_watched_before_the_node_has_an_address(pc: Pc) -> None:
+    pc.launch(pc.flash(FIRST, 1024).drive("virtio-blk-pci"))
+    pc.wait_ready()
+    log = pc.api().text(f"/api/v1/nodes/{FIRST}/proxy/logs/all.log")
+    pods.same(re.findall("ACPI: button|boot: address", log), ["ACPI: button", "boot: address"])
+    pc.stop()
+
+
 def a_machine_that_waits_for_its_disk_powers_off(pc: Pc) -> None:
     pc.launch(thermal_zone(pc))
     pc.wait(r"Keelson \d")
@@ -50,7 +59,8 @@ def the_installer_powers_off(pc: Pc) -> None:
 if __name__ == "__main__":
     machine = Pc(Path(cluster.BUILD, "test-kernel-shutdown"))
     try:
-        sys.exit(steps.run([repeated_requests_keep_the_stages_and_a_power_off_wins, a_machine_that_waits_for_its_disk_powers_off,
+        sys.exit(steps.run([repeated_requests_keep_the_stages_and_a_power_off_wins,
+                            the_power_button_is_watched_before_the_node_has_an_address, a_machine_that_waits_for_its_disk_powers_off,
                             the_installer_powers_off], machine))
     finally:
         machine.down()

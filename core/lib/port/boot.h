@@ -50,7 +50,7 @@ enum boot_step {
     STEP_OPEN_BACKUP, /* path -> FILE */
     STEP_RESTORE,     /* directory, FILE. Runs STEP_RESTORE_KEYS and STEP_RESTORE_STORE */
 
-    STEP_NICS,
+    STEP_NICS, /* loads their drivers, and that of the power button */
     STEP_POD_MODULES,
     STEP_SYSTEM_IMAGE,   /* directory, if there is an image. Also makes the root read-only */
     STEP_BOOT_PARTITION, /* creates that of slot b */

@@ -16,11 +16,21 @@
 
 enum { ARENA_BYTES = 8 << 20, LIST_BYTES = 4096 };
 
+/* A press before this is lost, so it must not wait for a step with a low priority. */
+static void load_power_button(void)
+{
+    static const char *const names[] = {"button", NULL};
+    struct err why = {0};
+    if (modules_load(names, &why) < 0)
+        log_info("no ACPI power button");
+}
+
 int setup_nics(struct setup *s, struct err *err)
 {
     CLEANUP_ARENA struct arena a;
     int rc = 0;
     (void)s;
+    load_power_button();
     arena_init(&a, ARENA_BYTES);
     for (const char *const *dir = sysfs_list(&a, "/sys/bus/pci/devices/*"); rc == 0 && *dir; dir++)
         if (str_starts(str_of(sysfs_text(&a, *dir, "class")), STR(PCI_CLASS_ETHERNET)))
@@ -55,10 +65,7 @@ int setup_pod_modules(struct setup *s, struct err *err)
 
 int setup_system(struct setup *s, struct err *err)
 {
-    static const char *const button[] = {"button", NULL};
     struct err why = {0};
-    if (modules_load(button, &why) < 0) /* now, since a press before its driver is there is lost */
-        log_info("no ACPI power button");
     int rc = s->in.directory ? system_image_mount(s->in.directory, err) : 0;
     if (rc == 0 && efi_boot_is_secure())
         rc = system_image_verify(err);
