@@ -369,17 +369,17 @@ SEEDED := $(shell grep -o '__wrap_[A-Za-z_]*' tests/lib/seeded_random.c | sed 's
 # program SOURCE ARCHIVES
 define program
 $(call prog,$(1)): $(call obj,$(1) tests/lib/seeded_random.c) $(2)
-	@mkdir -p $$(@D) && $$(call LINK_asan,$$^) $$(SEEDED)
+	@mkdir -p $$(@D) && $$(call LINK_asan,$$^) $$(SEEDED) $$(LDFLAGS_$$(@F))
 endef
-$(foreach t,$(UNIT),$(eval $(call program,$(t),$(call obj,$(filter tests/unit/$(call tested_by,$(t))/%,$(UNIT_LIB))) \
-    $(call archives_of,$(t)))))
+# More sources and linker flags of single unit tests. tests/unit/shipped.mk uses them too.
+SOURCES_drbd_model_test := $(wildcard tests/sim/drbd/*.c)
+SOURCES_replica_arbiter_test := $(filter-out %/explore.c,$(wildcard tests/sim/drbd/*.c tests/sim/replicas/*.c))
+LDFLAGS_tree_usage_test := -Wl,--wrap=readdir
+support_of = $(filter tests/unit/$(call tested_by,$(1))/%,$(UNIT_LIB)) $(SOURCES_$(notdir $(1:.c=)))
+$(foreach t,$(UNIT),$(eval $(call program,$(t),$(call obj,$(call support_of,$(t))) $(call archives_of,$(t)))))
 ifneq ($(filter $(BUILD)/tests/unit/%,$(MAKECMDGOALS)),)
 include tests/unit/shipped.mk
 endif
-$(call prog,tests/unit/lib/port/drbd_model_test.c): $(call obj,$(wildcard tests/sim/drbd/*.c))
-$(call prog,tests/unit/kube/volume/replica_arbiter_test.c): $(call obj,$(filter-out %/explore.c,$(wildcard tests/sim/drbd/*.c tests/sim/replicas/*.c)))
-# Those objects follow the archives.
-$(call prog,tests/unit/kube/volume/replica_arbiter_test.c): private LDFLAGS_asan += -Wl,-u,replica_decide,-u,replica_record_read,-u,json_parse
 $(foreach t,$(WHOLE),$(eval $(call program,$(t),$(below_asan))))
 $(call prog,tests/fault/network_test.c tests/fault/deaths_test.c): $(call obj,tests/fault/two_nodes.c)
 $(call prog,tests/fault/attach_test.c tests/fault/attach_random_test.c): $(call obj,tests/fault/attach_world.c \

@@ -25,13 +25,15 @@ SKIPPED: dict[str, dict[str, str]] = {
     "controlplane/api/kinds/api_work": {"*": COUNTED},
     "controlplane/controllers/work": {"*": COUNTED},
     **{f"drivers/{name}": {"*": "qemu-user has no NETLINK_NETFILTER"}
-       for name in ("changes", "dns_port", "engine", "engine_root", "engine_sessions", "network_watch", "policy", "ports", "routes", "rules")},
+       for name in ("changes", "dns_port", "engine", "engine_root", "engine_sessions", "network_watch", "policy", "ports",
+                    "replica_filter", "routes", "rules")},
     "drivers/lwip": {"*": "qemu-user has no PACKET_IGNORE_OUTGOING"},
     "drivers/volume_dir": {"*": "qemu-user has no clone3"},
     "drivers/worker": {"*": "qemu-user has no clone3"},
     "kernel-glue/confine": dict.fromkeys(
         ("a_denied_call_fails_and_is_logged_once_by_name", "a_thread_has_the_same_filter", "root_is_given_up_for_good"),
         "qemu-user has no seccomp"),
+    "lib/ipc/front_slots": {"pages_are_freed_only_when_front_has_read_all": "qemu-user ignores MADV_REMOVE"},
     "cmd/main/images": {"*": "qemu-user has no clone3"},
     "cmd/main/operation": dict.fromkeys(
         ("arguments_results_and_files_arrive_and_no_descriptor_leaks", "a_child_that_dies_fails_the_operation",

@@ -18,8 +18,8 @@ shipped_archives = $(patsubst $(BUILD)/asan/%,$(BUILD)/%,\
 
 # muldefs: a test may replace one function of an object of libc.a.
 define shipped_program
-$(BUILD)/$(1:.c=): $(call shipped_obj,$(1) $(filter tests/unit/$(call tested_by,$(1))/%,$(UNIT_LIB))) \
+$(BUILD)/$(1:.c=): $(call shipped_obj,$(1) $(call support_of,$(1))) \
     $(SHIPPED_SUPPORT) $(CMOCKA)/cmocka.o $(call shipped_archives,$(1))
-	@mkdir -p $$(@D) && $$(call LINK_ship,$$^) -Wl,-S,-z,muldefs,--wrap=_cmocka_run_group_tests,--wrap=getauxval
+	@mkdir -p $$(@D) && $$(call LINK_ship,$$^) -Wl,-S,-z,muldefs,--wrap=_cmocka_run_group_tests,--wrap=getauxval $$(LDFLAGS_$$(@F))
 endef
 $(foreach t,$(UNIT),$(eval $(call shipped_program,$(t))))

@@ -26,9 +26,11 @@ static int top_fd;
 static void (*disturb)(void);
 static unsigned turns_left, serial;
 
-struct dirent *readdir(DIR *d)
+struct dirent *__real_readdir(DIR *d), *__wrap_readdir(DIR *d);
+
+struct dirent *__wrap_readdir(DIR *d)
 {
-    struct dirent *e = (struct dirent *)readdir64(d);
+    struct dirent *e = __real_readdir(d);
     if (disturb && turns_left && (!e || e->d_name[0] == 'p')) {
         const int error = errno;
         turns_left--;

@@ -4,6 +4,13 @@
 
 #include "api_fixture.h"
 
+/* Before GCC 13 these are macros, which J would write as numbers. */
+#if __GNUC__ < 13
+#undef false
+#undef true
+enum { false, true };
+#endif
+
 /* JSON without quoting it for C. */
 #define J(...)  J_(__VA_ARGS__)
 #define J_(...) #__VA_ARGS__
