@@ -36,12 +36,12 @@ NAME = f"keelson-{VERSION}"
 RPI4 = f"{NAME}-arm64-rpi4.img.xz"
 SUFFIXES = ("", "-pasta", ".img.xz", ".qcow2", ".iso", "-netboot.efi", "-container.tar", ".tar", ".deb", ".spdx.json", "-licenses.txt")
 ENV = {k: v for k, v in os.environ.items() if k not in ("BUILD", "DEPS", "ARCH", "MAKEFLAGS", "SOURCE_DATE_EPOCH")}
-BLOCKS_RUN = BUILD / "blocks-run"  # with this release, also by earlier runs of single steps
+BLOCKS_RUN = BUILD / "blocks-run.jsonl"  # with this release, also by earlier runs of single steps
 
 
-def record_blocks(*blocks: pages.Block) -> None:
+def record_blocks(printed: dict[pages.Block, list[str]]) -> None:
     with BLOCKS_RUN.open("a") as f:
-        f.writelines(f"{block.text!r}\n" for block in blocks)
+        f.writelines(json.dumps([block.text, outputs]) + "\n" for block, outputs in printed.items())
 
 
 def sums(path: Path) -> dict[str, str]:
@@ -129,7 +129,7 @@ def rebuild(tmp: Path) -> None:
         raise AssertionError(f"see {shutil.move(tmp / NAME / 'build', BUILD / 'rebuilt')}")
     run(tmp / NAME / "image/sign-release", KEY, tmp / NAME / "build/release")
     run("diff", "-r", FILES, tmp / NAME / "build/release")  # Ed25519 signatures are deterministic
-    record_blocks(block)
+    record_blocks({block: [""]})
 
 
 def registry(tmp: Path) -> None:
@@ -150,10 +150,10 @@ def registry(tmp: Path) -> None:
 
 
 def guides(tmp: Path) -> None:
-    """every command of the guides has run"""
+    """every command of the guides has run, and printed what they show"""
     shell = pages.Shell(str(tmp))
-    texts = BLOCKS_RUN.read_text().splitlines()
-    shell.printed = {block: [""] for page in pages.all_pages() for block in pages.commands(page) if repr(block.text) in texts}
+    printed = dict(map(json.loads, BLOCKS_RUN.read_text().splitlines()))
+    shell.printed = {block: printed[block.text] for page in pages.all_pages() for block in pages.commands(page) if block.text in printed}
     shell.check_all_run("tests/boot/release_long.py")
 
 
@@ -161,7 +161,7 @@ def use(step: Callable[[release_use.Machine], None], download: release_use.Downl
     machine = release_use.Machine(download)
     try:
         step(machine)
-        record_blocks(*machine.shell.printed)
+        record_blocks(machine.shell.printed)
     finally:
         (BUILD / f"{download.arch}-{step.__name__}.log").write_text(machine.console())
         machine.down()
