@@ -84,7 +84,7 @@ def a_user_gets_a_scope_with_limits(g: DebianGuest) -> None:
 
 
 def systemd_removes_the_scope_of_a_killed_cluster(g: DebianGuest) -> None:
-    g.sh("kill -9 $(cat $(find /sys/fs/cgroup -path '*/keelson-dev-*/launcher/cgroup.procs'))")
+    g.sh("echo 1 >$(find /sys/fs/cgroup -path '*/keelson-dev-*/launcher/cgroup.kill')")
     wait_gone(g)
     assert " stopped " in user(g, "keelson dev list")
     user(g, "keelson dev up --timeout 200s")
@@ -109,8 +109,8 @@ def main() -> int:
             for step in (debian_boots, missing_prerequisites_are_named, a_user_gets_a_scope_with_limits,
                          systemd_removes_the_scope_of_a_killed_cluster, root_gets_a_scope_with_limits):
                 if steps.run([step], g):
-                    logs = g.sh("tail -n 30 /home/tester/.local/share/keelson-dev/*/*.log /root/.local/share/keelson-dev/*/*.log; "
-                                "journalctl -n 40; true")
+                    logs = g.sh("tail -n 30 /home/tester/.local/share/keelson-dev/*/*.log /root/.local/share/keelson-dev/*/*.log "
+                                "|| true; journalctl -n 40")
                     print("".join(f"# {line}\n" for line in logs.splitlines()))
                     return 1
         finally:
