@@ -214,7 +214,7 @@ class Shell:
         self.seconds = seconds  # the time limit of a block
         self.dir = pathlib.Path(directory, "checkout")
         (self.dir / "build").mkdir(parents=True)
-        for name in ("image", "qemu"):
+        for name in ("image", "qemu", ".python-version"):
             (self.dir / name).symlink_to(TOP / name)
         for path in [*(p for p in BUILD.iterdir() if p.is_file() and p.suffix != ".tar"), TOP / "build/tools", TOP / "build/deps"]:
             source = KEELSON if path.name == "keelson" else str(path)  # sanitized in host tests
