@@ -143,7 +143,7 @@ static void revert_while_waiting(void)
     upgrading_create("it", NEW_RELEASE, spec);
     WITHIN(STAGING_S, waits_until(opens_s, "^node4=Staged node5=Staged$"));
     EXPECT(try_version(OLD_RELEASE));
-    await_end("Current");
+    WITHIN(5, upgrading_is("it", "Succeeded", "", "") ?: equals(verdict(), "Current"));
     THROUGHOUT(opens_s - now_s() + 60,
                upgrading_cordoned("") ?: equals(slots_version(WORKER), OLD_RELEASE));
     EXPECT(upgrading_left_no_request());
