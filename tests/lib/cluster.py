@@ -213,7 +213,7 @@ class Cluster(Bed):
 
     def kubeconfig(self, node=FIRST) -> str:
         """For the API at that node: a leader change does not break its connections."""
-        return os.path.join(self.dir, node, "kubeconfig")
+        return os.path.abspath(os.path.join(self.dir, node, "kubeconfig"))
 
     # ---- looking inside ----
     INSPECTOR = """

@@ -41,7 +41,7 @@ def only_the_boot_partition_has_secrets(g: Guest) -> None:
 def they_are_removed(g: Guest) -> None:
     with tempfile.TemporaryDirectory() as directory:
         shell = pages.Shell(directory)
-        shell.env["KUBECONFIG"] = str(Path(g.kubeconfig()).absolute())
+        shell.env["KUBECONFIG"] = g.kubeconfig()
         shell.run("docs/security/encryption-at-rest.md", "Remove secrets from the boot partition")
         shell.check_all_run("tests/boot/containers/disk_secrets.py")
     g.close_shells()

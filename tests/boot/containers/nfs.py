@@ -52,7 +52,7 @@ def guide(g: Guest) -> None:
     SERVER.start()
     with tempfile.TemporaryDirectory() as directory:
         shell = pages.Shell(directory)
-        shell.env.update(KUBECONFIG=os.path.abspath(f"{g.dir}/node1/kubeconfig"), NFS_SERVER="nas.test", NFS_PATH="/data", IMAGE=g.image,
+        shell.env.update(KUBECONFIG=g.kubeconfig(), NFS_SERVER="nas.test", NFS_PATH="/data", IMAGE=g.image,
                          PATH=f"{shell.env['PATH']}:{shell.dir}/build/tools")
         shell.run("docs/storage/nfs.md", "1. Create a PersistentVolume")
         said = shell.run("docs/storage/nfs.md", "2. Use it in a pod")
