@@ -5,7 +5,7 @@
 #include "api_fixture.h"
 
 /* Before GCC 13 these are macros, which J would write as numbers. */
-#if __GNUC__ < 13
+#if __GNUC__ < 13 && !defined __clang__
 #undef false
 #undef true
 enum { false, true };
