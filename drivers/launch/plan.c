@@ -133,7 +133,7 @@ static int read_field(struct arena *a, struct plan *p, uint8_t tag, struct str b
     case PLAN_INHERITABLE: p->inheritable = field_u64(b); return 0;
     case PLAN_AMBIENT: p->ambient = field_u64(b); return 0;
     case PLAN_RLIMIT: return read_rlimit(p, b);
-    case PLAN_OOM_ADJUST: p->oom_adjust = (int)field_u64(b) - 1000; return 0;
+    case PLAN_OOM_ADJUST: p->oom_adjust = (int)(field_u64(b) - 1000); return 0;
     case PLAN_MASK: p->masks[p->mask_count++] = text(a, b); return 0;
     case PLAN_READ_ONLY: p->read_only[p->read_only_count++] = text(a, b); return 0;
     case PLAN_SECCOMP: p->seccomp = arena_str(a, b); return 0;

@@ -19,9 +19,9 @@ static const struct err_row rows[E__COUNT] = {
 
 static const struct err_row *row_of(int code)
 {
-    if (code < 0)
-        code = -code;
-    return &rows[code < E__COUNT ? code : E_INTERNAL];
+    if (code <= -E__COUNT || code >= E__COUNT)
+        return &rows[E_INTERNAL];
+    return &rows[code < 0 ? -code : code];
 }
 
 const char *err_text(int code)

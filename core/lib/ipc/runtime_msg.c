@@ -24,6 +24,8 @@ static bool check_result(void *value)
     struct runtime_result *r = value;
     if (r->rc > 0)
         r->rc = -r->rc;
+    if (r->rc <= -E__COUNT)
+        r->rc = -E_INTERNAL;
     if (r->rc < 0 && !r->message[0])
         r->message = err_text(r->rc);
     return true;
