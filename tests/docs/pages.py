@@ -198,10 +198,12 @@ def lines_missing(shown: str, printed: str) -> list[str]:
     left, missing = [line.strip() for line in printed.splitlines()], []
     for line in filter(None, map(str.strip, shown.splitlines())):
         expression = "".join(map(pattern, re.findall(r"\s+|\.\.\.|(?<!\S)\d+/\d+(?!\S)|[A-Za-z0-9]+|.", line)))
+        if expression == ".*":  # any number of lines
+            continue
         match = next((other for other in left if re.fullmatch(expression, other)), None)
         if match is not None:
             left.remove(match)
-        elif expression != ".*":
+        else:
             missing.append(line)
     return missing
 
