@@ -43,6 +43,7 @@ def outputs_may_differ_only_in_what_varies() -> None:
     assert not pages.lines_missing(shown, printed)
     for old, new in ("1/1", "0/1"), ("Running", "Pending"), ("web-", "db-"), ("STATUS", "STATUS AGE"), (" to disk", ""):
         assert len(pages.lines_missing(shown, printed.replace(old, new))) == 1, new
+    assert not pages.lines_missing("first\n…\nlast", "first\nlast")
     assert pages.lines_missing("node1 Voter\nnode2 Voter", "node1 Voter\nnode2 Learner") == ["node2 Voter"]
 
 

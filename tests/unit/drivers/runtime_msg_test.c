@@ -5,6 +5,7 @@
  *
  * With WRITE_CORPUS=1, this writes the fuzzer's corpus.
  */
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -147,6 +148,18 @@ static int round_trip(uint16_t type, const void *arguments)
     } while (0)
 #define REFUSED(name, change)  EXPECT_AFTER(-E_SYNTAX, name, change)
 #define ACCEPTED(name, change) EXPECT_AFTER(0, name, change)
+
+static void an_unknown_result_code_is_an_internal_error(void **state)
+{
+    (void)state;
+    ACCEPTED(done, EDIT(runtime_result, a.result)->rc = -E_SYNTAX);
+    assert_int_equal(decoded.done.result->rc, -E_SYNTAX);
+    static const int unknown[] = {INT_MIN, -E__COUNT, E__COUNT, INT_MAX};
+    for (size_t i = 0; i < sizeof unknown / sizeof *unknown; i++) {
+        ACCEPTED(done, EDIT(runtime_result, a.result)->rc = unknown[i]);
+        assert_int_equal(decoded.done.result->rc, -E_INTERNAL);
+    }
+}
 
 static void pods_and_volumes_are_validated(void **state)
 {
@@ -305,6 +318,7 @@ int main(void)
         cmocka_unit_test(a_struct_s_row_names_each_of_its_members_once),
         cmocka_unit_test(each_member_arrives_by_itself),
         cmocka_unit_test(a_message_that_is_cut_or_too_long_is_refused),
+        cmocka_unit_test(an_unknown_result_code_is_an_internal_error),
         cmocka_unit_test(pods_and_volumes_are_validated),
         cmocka_unit_test(the_network_is_validated),
         cmocka_unit_test(malformed_bytes_are_refused),
