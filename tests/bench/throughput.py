@@ -30,7 +30,8 @@ API_ROWS = [("get:1", "get, 1 connection", 0), ("get:64", "get, 64 connections",
 BOUNDS = {"create:64": "create:64/dry", "pod:64": "pod:64/dry"}
 # `front` only handles TLS and HTTP, on one core, so no change to `control` makes a read faster than its CPU time allows.
 READS = "get:64", host.LIST_1000
-SYNC = "sync"  # of the same disk, which bounds the writes of one connection
+# With one connection, a write takes at least as long as its dry run and then a sync of the same disk.
+SYNC, SERIAL_DRY_RUN = "sync", "create:1/dry"
 WHOLE_UPSTREAM = "upstream's control plane"  # it takes minutes to bind the pods, so it is measured once
 Results = dict[str, dict[str, float]]
 Start = Callable[[], Any]
@@ -54,7 +55,7 @@ def measure_api(server: Any) -> Results:
         for row in READS:
             cpu = front[row]["server_cpu_us"]
             found[f"{row}/front"] = {"rate": 1e6 / cpu, "server_cpu_us": cpu}
-    return {**found, **server.load(seconds, "serial:1000", "create:1", *BOUNDS, *BOUNDS.values())}
+    return {**found, **server.load(seconds, "serial:1000", "create:1", SERIAL_DRY_RUN, *BOUNDS, *BOUNDS.values())}
 
 
 def measure_binding(server: Any) -> Results:
@@ -119,6 +120,8 @@ def rows(table: Any) -> None:
         elif row in BOUNDS:
             compare(table, "its bound, a dry run here", found, row, "kube-apiserver", our_row=BOUNDS[row])
         elif row == "create:1":
-            creates, syncs = (found["here"][name]["rate"] for name in (row, SYNC))
-            table.beside("its bound, the disk's rate of pwrite and fdatasync", f"{creates:,.0f} /s", f"{syncs:,.0f} /s", creates / syncs)
+            creates, dry_runs, syncs = (found["here"][name]["rate"] for name in (row, SERIAL_DRY_RUN, SYNC))
+            for bound, rate in (("the disk's rate of pwrite and fdatasync", syncs), ("a dry run here", dry_runs),
+                                ("one after the other", 1 / (1 / dry_runs + 1 / syncs))):
+                table.beside(f"its bound, {bound}", f"{creates:,.0f} /s", f"{rate:,.0f} /s", creates / rate)
         compare(table, what, found, row, LAST_RELEASE)
