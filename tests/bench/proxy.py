@@ -155,41 +155,37 @@ def check(api: http.client.HTTPSConnection) -> None:
     control.expect(answer.status < 300, text)
 
 
-def measure(router: Node | Layout, count: int, changes: int) -> tuple[str, float, float]:
-    router.grow(count)
-    rate, p50, p99 = sorted(router.connections() for _ in range(3))[1]
-    return f"{rate:,.0f} /s, p50 {p50:,.0f} us, p99 {p99:,.0f} us", rate, statistics.median(router.change_ms() for _ in range(changes))
+def row(what: str, ours: str, theirs: str, ratio: float) -> None:
+    print(json.dumps([what, ours, theirs, ratio]), flush=True)
 
 
-def medians(pairs: list[tuple[float, float]]) -> tuple[float, float]:
-    return statistics.median(a for a, _ in pairs), statistics.median(b for _, b in pairs)
-
-
-def compare_with_release(node: Node, released: Node, count: int) -> None:
-    """Turns alternate, so that both see the same machine."""
-    released.grow(count)
-    where = f"{count:,} Services, beside {LAST_RELEASE}"
-    ours, theirs = medians([(node.connections()[0], released.connections()[0]) for _ in range(ROUNDS)])
-    print(json.dumps([f"new connections, {where}", f"{ours:,.0f} /s", f"{theirs:,.0f} /s", ours / theirs]))
-    ours, theirs = medians([(node.change_ms(), released.change_ms()) for _ in range(3 * ROUNDS)])
-    print(json.dumps([f"a changed endpoint, {where}", f"{ours:.2f} ms", f"{theirs:.2f} ms", theirs / ours]), flush=True)
+def compare_at(count: int, node: Node, peers: dict[str, Node | Layout]) -> None:
+    """The routers take turns, so that changes of the host's speed hit them alike."""
+    node.grow(count)
+    routers: dict[str, Node | Layout] = {"here": node}
+    for name, peer in peers.items():
+        try:
+            peer.grow(count)
+            routers[name] = peer
+        except subprocess.TimeoutExpired:
+            row(f"{count:,} Services, beside {name}", "", f"not loaded in {LOAD_SECONDS} s", 0)
+    turns = [{name: (*router.connections(), router.change_ms()) for name, router in routers.items()} for _ in range(ROUNDS)]
+    found = {name: [statistics.median(samples) for samples in zip(*(turn[name] for turn in turns))] for name in routers}
+    write = statistics.median(node.write_ms() for _ in range(ROUNDS))
+    ours = found.pop("here")
+    for name, theirs in found.items():
+        where = f"{count:,} Services, beside {name}"
+        here, there = ("{:,.0f} /s, p50 {:,.0f} us, p99 {:,.0f} us".format(*side) for side in (ours, theirs))
+        row(f"new connections, {where}", here, there, ours[0] / theirs[0])
+        row(f"a changed endpoint, {where}", f"{ours[-1]:.1f} ms; any write {write:.1f} ms", f"{theirs[-1]:,.1f} ms", theirs[-1] / ours[-1])
 
 
 def compare(h: hosts.Hosts) -> None:
-    node, released, layouts = Node(h, "node1"), Node(h, "node2"), [Layout(Iptables()), Layout(Nftables())]
+    node = Node(h, "node1")
+    peers: dict[str, Node | Layout] = {LAST_RELEASE: Node(h, "node2")}
+    peers |= {f"the layout of {rules.name}": Layout(rules) for rules in (Iptables(), Nftables())}
     for count in SIZES:
-        text, rate, change = measure(node, count, 15)
-        write = statistics.median(node.write_ms() for _ in range(15))
-        compare_with_release(node, released, count)
-        for layout in layouts:
-            where = f"{count:,} Services, beside the layout of {layout.rules.name}"
-            try:
-                their_text, their_rate, their_change = measure(layout, count, 3 if count <= 1000 else 1)
-                theirs = [(their_text, rate / their_rate), (f"{their_change:,.1f} ms", their_change / change)]
-            except subprocess.TimeoutExpired:
-                theirs = [(f"not loaded in {LOAD_SECONDS} s", 0)] * 2
-            print(json.dumps([f"new connections, {where}", text, *theirs[0]]))
-            print(json.dumps([f"a changed endpoint, {where}", f"{change:.1f} ms; any write {write:.1f} ms", *theirs[1]]), flush=True)
+        compare_at(count, node, peers)
 
 
 def rows(table: Any) -> None:
