@@ -4,6 +4,7 @@ beside the last release and the rule sets of service_layouts.py. Each is a route
 all three in network namespaces. SERVICES="10 1000" sets the sizes,
 LOAD_SECONDS how long a rule set may take to load."""
 
+import collections
 import concurrent.futures
 import http.client
 import json
@@ -16,6 +17,7 @@ import struct
 import subprocess
 import sys
 import time
+from collections.abc import Callable
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
@@ -29,7 +31,7 @@ from service_layouts import FIRST, Backends, Iptables, Nftables  # noqa: E402
 SIZES = [int(n) for n in os.environ.get("SERVICES", "10 1000 10000 30000").split()]
 LOAD_SECONDS = int(os.environ.get("LOAD_SECONDS", "240"))
 SLICES = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
-WRITERS, ROUNDS = 16, 7
+WRITERS, ROUNDS = 16, 8
 NETLINK_NETFILTER, GROUP_NFTABLES = 12, 1 << 6
 CONNTRACK_DELETE, REQUEST_WITH_ACK = 0x102, 0x5
 
@@ -49,7 +51,7 @@ class Router:
         space.sh("sysctl -qw net.ipv4.ip_forward=1")
 
     def flush_conntrack(self) -> None:
-        """Entries of earlier runs make NAT search for free ports, which would penalize the router that has run more often."""
+        """Entries of earlier runs make NAT search for free ports, which would slow later runs."""
         with self.space, socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, NETLINK_NETFILTER) as kernel:
             kernel.send(struct.pack("=IHHIIBxxx", 20, CONNTRACK_DELETE, REQUEST_WITH_ACK, 0, 0, socket.AF_INET))
             error = -struct.unpack_from("=i", kernel.recv(4096), 16)[0]
@@ -159,25 +161,35 @@ def row(what: str, ours: str, theirs: str, ratio: float) -> None:
     print(json.dumps([what, ours, theirs, ratio]), flush=True)
 
 
+def medians(routers: dict[str, Node | Layout], measure: Callable[[Node | Layout], list[float]]) -> dict[str, list[float]]:
+    """The routers take turns, also at going first, so that changes of the host's speed hit them alike."""
+    samples: dict[str, list[list[float]]] = {name: [] for name in routers}
+    order = collections.deque(routers)
+    for _ in range(ROUNDS):
+        for name in order:
+            samples[name].append(measure(routers[name]))
+        order.rotate()
+    return {name: [statistics.median(values) for values in zip(*found)] for name, found in samples.items()}
+
+
 def compare_at(count: int, node: Node, peers: dict[str, Node | Layout]) -> None:
-    """The routers take turns, so that changes of the host's speed hit them alike."""
     node.grow(count)
-    routers: dict[str, Node | Layout] = {"here": node}
+    loaded: dict[str, Node | Layout] = {}
     for name, peer in peers.items():
         try:
             peer.grow(count)
-            routers[name] = peer
+            loaded[name] = peer
         except subprocess.TimeoutExpired:
             row(f"{count:,} Services, beside {name}", "", f"not loaded in {LOAD_SECONDS} s", 0)
-    turns = [{name: (*router.connections(), router.change_ms()) for name, router in routers.items()} for _ in range(ROUNDS)]
-    found = {name: [statistics.median(samples) for samples in zip(*(turn[name] for turn in turns))] for name in routers}
+    connections = medians({"here": node, **loaded}, Router.connections)
+    changes = medians({"here": node, **loaded}, lambda router: [router.change_ms()])
     write = statistics.median(node.write_ms() for _ in range(ROUNDS))
-    ours = found.pop("here")
-    for name, theirs in found.items():
+    for name in loaded:
         where = f"{count:,} Services, beside {name}"
-        here, there = ("{:,.0f} /s, p50 {:,.0f} us, p99 {:,.0f} us".format(*side) for side in (ours, theirs))
-        row(f"new connections, {where}", here, there, ours[0] / theirs[0])
-        row(f"a changed endpoint, {where}", f"{ours[-1]:.1f} ms; any write {write:.1f} ms", f"{theirs[-1]:,.1f} ms", theirs[-1] / ours[-1])
+        here, there = ("{:,.0f} /s, p50 {:,.0f} us, p99 {:,.0f} us".format(*connections[side]) for side in ("here", name))
+        row(f"new connections, {where}", here, there, connections["here"][0] / connections[name][0])
+        ours, theirs = changes["here"][0], changes[name][0]
+        row(f"a changed endpoint, {where}", f"{ours:.1f} ms; any write {write:.1f} ms", f"{theirs:,.1f} ms", theirs / ours)
 
 
 def compare(h: hosts.Hosts) -> None:

@@ -122,6 +122,6 @@ def rows(table: Any) -> None:
         elif row == "create:1":
             creates, dry_runs, syncs = (found["here"][name]["rate"] for name in (row, SERIAL_DRY_RUN, SYNC))
             for bound, rate in (("the disk's rate of pwrite and fdatasync", syncs), ("a dry run here", dry_runs),
-                                ("one after the other", 1 / (1 / dry_runs + 1 / syncs))):
+                                ("a dry run and then a sync", 1 / (1 / dry_runs + 1 / syncs))):
                 table.beside(f"its bound, {bound}", f"{creates:,.0f} /s", f"{rate:,.0f} /s", creates / rate)
         compare(table, what, found, row, LAST_RELEASE)
