@@ -116,7 +116,8 @@ class Bed(abc.ABC):
     def kubectl_environment(self) -> dict[str, str]:
         """The user's language and preferences would change its output. It caches discovery by address, which another
         test's server may have had."""
-        inherited = {name: value for name, value in os.environ.items() if not name.startswith("KUBECTL_")}
+        inherited = {name: value for name, value in os.environ.items()
+                     if not name.startswith("KUBECTL_") or name == "KUBECTL_REMOTE_COMMAND_WEBSOCKETS"}  # the runner's
         cache = {"KUBECACHEDIR": str(self.kubectl_cache)} if self.kubectl_cache else {}
         return dict(inherited, LC_ALL="C", KUBERC="off", **cache)
 

@@ -410,7 +410,8 @@ def endless_output(c):
 
 
 SPDY = {"KUBECTL_REMOTE_COMMAND_WEBSOCKETS": "false", "KUBECTL_PORT_FORWARD_WEBSOCKETS": "false"}
-SOCKETS = {"KUBECTL_REMOTE_COMMAND_WEBSOCKETS": "true", "KUBECTL_PORT_FORWARD_WEBSOCKETS": "true"}
+SOCKETS = {"KUBECTL_REMOTE_COMMAND_WEBSOCKETS": "true", "KUBECTL_PORT_FORWARD_WEBSOCKETS": "true",
+           "PATH": f"{os.path.abspath('build/tools/kubernetes-client/bin')}:{os.environ['PATH']}"}
 STEPS = [
     ("a node on the host runs pods", boot),
     ("log shippers find the logs in /var/log", shippers_find_the_logs),

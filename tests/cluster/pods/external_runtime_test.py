@@ -83,8 +83,7 @@ def execs(runtime: str, h: hosts.Hosts) -> None:
     def run(*words: str) -> tuple[int, str]:
         done = subprocess.run(["kubectl", "--kubeconfig", h.kubeconfig(NODE), "exec", runtime, "-c", "c", *words], input="in\n",
                               text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-        # kubectl logs this if the empty message that opens a WebSocket arrives before it has created its streams.
-        return done.returncode, re.sub(r"\AE.* Unknown stream id 1, discarding message\n", "", done.stdout)
+        return done.returncode, done.stdout
 
     same(run("-i", "--", "sh", "-c", "cat; exit 3"), (3, "in\ncommand terminated with exit code 3\n"))
     code, output = run("--", "absent")

@@ -73,6 +73,8 @@ class Program:
             env.setdefault("GLIBC_TUNABLES", "glibc.malloc.hugetlb=1")  # huge pages for QEMU's lookup tables
         tools = os.path.abspath("build/tools")  # what image/prerequisites provides
         env["PATH"] = f"{tools}/python/bin:{tools}:{env['PATH']}:/usr/sbin:/sbin"
+        # Over WebSocket, kubectl 1.30 to 1.33 discard output that arrives before they have created their streams.
+        env["KUBECTL_REMOTE_COMMAND_WEBSOCKETS"] = "false"
         # GOGC: collecting garbage is a third of a start of kubectl.
         return dict(env, CMOCKA_MESSAGE_OUTPUT="TAP", UBSAN_OPTIONS="print_stacktrace=1", ACCEL="tcg", GOGC="800", PYTHONHASHSEED="0")
 
