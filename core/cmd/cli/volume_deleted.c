@@ -6,6 +6,7 @@
 #include "kube/volume/replicated.h"
 #include "kube/volume/storage.h"
 #include "kube/volume/volume_encryption.h"
+#include "lib/codec/condition.h"
 #include "lib/codec/json_format.h"
 #include "lib/port/deleted_volume.h"
 
@@ -13,7 +14,8 @@ enum { BIND_TIMEOUT_MS = 2 * 60 * 1000 };
 
 struct deleted {
     const char *word, *ns; /* as the user gave them */
-    const struct json *node, *record;
+    const struct json *nodes;
+    const struct json *node, *record; /* both nodes of a replicated volume may keep it */
     const char *node_name, *path, *name;
 };
 
@@ -27,26 +29,41 @@ static bool matches(const struct session *s, const struct deleted *d, const stru
            cstr_eq(json_path_cstr(record, "namespace"), session_namespace(s, d->ns));
 }
 
+static void choose(struct deleted *d, const struct json *node, const struct json *record)
+{
+    d->node = node;
+    d->node_name = json_path_cstr(node, "metadata.name");
+    d->record = record;
+    d->path = record->key.p;
+    d->name = strrchr(d->path, '/') + 1;
+}
+
+/* A secondary knows little of its volume. The choice does not decide which copy is used. */
+static int rank(const struct json *node, const struct json *record)
+{
+    return 2 * (json_get(record, "capacity") != NULL) + condition_is_true(node, "Ready");
+}
+
 static int find(struct session *s, struct deleted *d, struct err *err)
 {
-    const struct json *nodes = NULL;
     const char *found = "";
     unsigned count = 0;
     int rc = session_open(s, err);
-    if (rc < 0 || (rc = session_get_nodes(s, &nodes, err)) < 0)
+    if (rc < 0 || (rc = session_get_nodes(s, &d->nodes, err)) < 0)
         return rc;
-    for (const struct json *node = json_first(nodes); node; node = node->next)
+    for (const struct json *node = json_first(d->nodes); node; node = node->next)
         for (const struct json *r = json_first(storage_deleted_volumes(s->arena, node)); r && found;
              r = r->next) {
             if (!matches(s, d, r))
                 continue;
-            d->node = node;
-            d->node_name = json_path_cstr(node, "metadata.name");
-            d->record = r;
-            d->path = r->key.p;
-            d->name = strrchr(d->path, '/') + 1;
-            found = arena_printf(s->arena, "%s%spv/%s (%s)", found, count++ ? ", " : "", d->name,
-                                 json_path_cstr(r, "deleted"));
+            if (!d->node || rank(node, r) > rank(d->node, d->record))
+                choose(d, node, r);
+            const char *name = arena_printf(s->arena, "pv%s (", strrchr(r->key.p, '/'));
+            if (!name)
+                found = NULL;
+            else if (!strstr(found, name))
+                found = arena_printf(s->arena, "%s%s%s%s)", found, count++ ? ", " : "", name,
+                                     json_path_cstr(r, "deleted"));
         }
     if (!found)
         return err_set(err, E_NOMEM, "out of memory");
@@ -273,6 +290,19 @@ static int purge(struct session *s, const struct deleted *d, bool yes, struct er
     return rc;
 }
 
+static int purge_copies(struct session *s, struct deleted *d, bool yes, struct err *err)
+{
+    int rc = 0;
+    for (const struct json *node = json_first(d->nodes); node; node = node->next)
+        for (const struct json *r = json_first(storage_deleted_volumes(s->arena, node));
+             r && rc == 0; r = r->next)
+            if (matches(s, d, r)) {
+                choose(d, node, r);
+                rc = purge(s, d, yes, err);
+            }
+    return rc;
+}
+
 int volume_purge_main(const struct args *a)
 {
     struct deleted d = {.word = a->words[0], .ns = a->flags[FLAG_NAMESPACE]};
@@ -280,5 +310,5 @@ int volume_purge_main(const struct args *a)
     struct err err = {0};
     session_init(&s, a);
     const int rc = find(&s, &d, &err);
-    return session_finish(&s, rc < 0 ? rc : purge(&s, &d, a->flags[FLAG_YES], &err), &err);
+    return session_finish(&s, rc < 0 ? rc : purge_copies(&s, &d, a->flags[FLAG_YES], &err), &err);
 }

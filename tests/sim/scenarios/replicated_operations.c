@@ -477,6 +477,55 @@ static void undelete(void)
     app_expect_recovery(&app);
 }
 
+static const char *are_both_kept(const struct app *app, bool wanted)
+{
+    const char *output = "";
+    int count = 0;
+    const char *reason = owner_run_at(owner_server(), "volume list", &output);
+    for (const char *at = output; (at = strstr(at, app->volume->name)); at++)
+        count++;
+    return reason ?: unless(count == 2 * wanted, output);
+}
+
+/* It is deleted while both nodes are off, so neither has evidence. */
+static void keep_both_copies(struct app *app)
+{
+    app_start(app);
+    world_write(app->volume->writer, file_of(app, "table"), STR("old"));
+    task_sleep(2 * SECOND);
+    machine_power_off(app->primary);
+    machine_power_off(app->secondary);
+    app->volume->deletable = true;
+    UNTIL(owner_delete(app_path(app)) ?: owner_delete(app_claim_path(app)));
+    EXPECT(owner_failure("the pod", owner_request("DELETE", CORE_API "/pods/db-0",
+                                                  "{\"gracePeriodSeconds\":0}")));
+    WITHIN(60, app_has_phase(app, REPLICATED_DELETED));
+    machine_power_on(app->primary);
+    machine_power_on(app->secondary);
+    WITHIN(90, is_gone(app) ?: are_both_kept(app, true));
+}
+
+static void undelete_both_copies(void)
+{
+    struct app app = {.primary = WORKER, .secondary = follower(NULL)};
+    keep_both_copies(&app);
+    EXPECT(owner_run("volume undelete data-db-0"));
+    app.volume->deletable = false;
+    app.claim_spec = sim_text("volumeName: %s", app.volume->name);
+    app_create(&app);
+    app_expect_recovery(&app);
+    EXPECT(has_file(&app, "table", "old"));
+}
+
+static void purge_both_copies(void)
+{
+    struct app app = {.primary = WORKER, .secondary = follower(NULL)};
+    keep_both_copies(&app);
+    EXPECT(owner_run("volume purge data-db-0 --yes"));
+    WITHIN(90, are_both_kept(&app, false) ?: owner_is_gone(app.record));
+    EXPECT(unless(!replicas_is_kept(app.volume->name), "a copy is still kept"));
+}
+
 static void deletion_leaves_nothing(void)
 {
     struct app app = {.primary = WORKER, .secondary = follower(NULL)};
@@ -676,6 +725,8 @@ const struct scenario replicated_operation_scenarios[] = {
     {"replicated/convert", FOUR_NODES, convert},
     {"replicated/source-moves", FOUR_NODES, source_moves},
     {"replicated/undelete", FOUR_NODES, undelete},
+    {"replicated/undelete-both-copies", FOUR_NODES, undelete_both_copies},
+    {"replicated/purge-both-copies", FOUR_NODES, purge_both_copies},
     {"replicated/deletion", FOUR_NODES, deletion_leaves_nothing},
     {"replicated/restore-in-place", FOUR_NODES, restore_in_place},
     {"replicated/restore-changes-nothing", FOUR_NODES, restore_changes_nothing},

@@ -17,6 +17,11 @@ function labelOf({ namespace, claim, name }: DeletedVolume): string {
   return claim ? join("/", namespace, claim) : name;
 }
 
+/** Both nodes of a replicated volume may keep it, and only the primary has its size and class. */
+function describedCopy(all: DeletedVolume[], volume: DeletedVolume): DeletedVolume {
+  return volume.capacity ? volume : (all.find(({ name, capacity }) => name === volume.name && capacity) ?? volume);
+}
+
 function UndeleteForm({ volume }: { volume: DeletedVolume }): VNode {
   const [namespace, setNamespace] = useState(volume.namespace ?? "");
   const [name, setName] = useState(volume.claim ?? "");
@@ -68,7 +73,7 @@ export function DeletedVolumes({ namespace }: { namespace: string }): VNode | nu
                   needs={[right("create", volumes)]}
                   title={`Undelete ${labelOf(volume)}`}
                 >
-                  <UndeleteForm volume={volume} />
+                  <UndeleteForm volume={describedCopy(rows, volume)} />
                 </Action>{" "}
                 <Action
                   label="Purge"
