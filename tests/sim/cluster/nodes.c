@@ -307,11 +307,28 @@ struct reset {
     bool insists; /* otherwise a refusal ends it, unless an earlier request may have been stored */
 };
 
+/* The other copy of a replicated volume has failed since the request. */
+static const char *cancel_blocked_reset(const struct machine *m)
+{
+    const char *path = sim_text(MACHINE_API "/nodemachines/%s", m->name);
+    const struct json *machine, *events;
+    if (owner_get(path, &machine) ||
+        owner_list(sim_text("/api/v1/events?fieldSelector=involvedObject.uid%%3D%s",
+                            json_path_cstr(machine, "metadata.uid")),
+                   &events))
+        return NULL;
+    JSON_EACH (event, events)
+        if (strstr(json_path_cstr(event, "message"), "cancel it by deleting the NodeMachine"))
+            return owner_delete_object(path, machine) ?: "the reset is canceled";
+    return NULL;
+}
+
 static const char *request_reset(struct reset *r)
 {
     struct machine *m = r->machine;
-    if (!m->installed)
-        return NULL;
+    const char *reason = m->joined ? NULL : cancel_blocked_reset(m);
+    if (!m->installed || reason)
+        return reason;
     const struct response response =
         owner_request("POST", sim_text(MACHINE_API "/nodemachines/%s/reset", m->name), r->body);
     r->insists |= response.status != 409;

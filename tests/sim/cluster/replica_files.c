@@ -63,10 +63,21 @@ bool replica_files_are_current(const struct replica_copy *c)
     return c->model.copy.exists && c->model.copy.consistent;
 }
 
+/* The owner restores a volume whose copies are all lost. */
+static bool starts_over(const struct replica_copy *c)
+{
+    EACH_COPY(other)
+    if (other->volume == c->volume && other->model.copy.data[FILES_BLOCK])
+        return false;
+    return c->volume->has_lost_copy && volumes_may_restore(c->volume->name);
+}
+
 void replica_files_check_promotion(struct replica_copy *c, bool forced)
 {
     struct replica_volume *v = c->volume;
     const bool is_asked = forced && v->promotable & 1U << c->machine;
+    if (starts_over(c))
+        memset(v->acknowledged, 0, sizeof v->acknowledged);
     if (!is_asked && !c->discarded && !replica_files_are_current(c))
         sim_fail("node%d promotes an outdated copy of %s", c->machine + 1, v->name);
     if (!is_asked)
@@ -257,6 +268,7 @@ void replica_files_unmount(struct replica_copy *c)
     if (!c->mount)
         return;
     hang_users(c, false);
+    volumes_note_restores();
     world_remove(c->machine, c->mount);
     c->mount = NULL;
     memset(c->pending, 0, sizeof c->pending);

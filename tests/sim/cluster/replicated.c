@@ -131,7 +131,7 @@ bool replicated_may_linger(int machine, const char *pod)
 
 static struct machine *find_survivor(const struct view *v)
 {
-    EACH_NODE (m)
+    EACH_MACHINE (m) /* also one whose reset is being refused */
         if (replicated_copy(v->record, str_of(m->name)) &&
             replicas_is_whole(m->id, v->volume->name))
             return m;
@@ -289,6 +289,8 @@ static const char *delete_claim_of(const char *volume)
 static const char *undelete(const struct replica_volume *volume, const char *claim)
 {
     const char *path = sim_text("/api/v1/persistentvolumes/%s", volume->name);
+    if (volume->has_lost_copy)
+        volumes_give_up_replicated(volume->name);
     if (volume->has_lost_copy || !replicas_is_kept(volume->name))
         return NULL;
     return owner_is_gone(path)

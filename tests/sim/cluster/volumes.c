@@ -62,6 +62,12 @@ static void note_restore(struct volume *v)
     v->next_restore = NULL;
 }
 
+void volumes_note_restores(void)
+{
+    EACH (v)
+        note_restore(v);
+}
+
 static void check_rows(struct volume *v)
 {
     if (is_replicated_path(v->directory) && !replicas_is_mounted(v->machine, v->directory))
@@ -150,8 +156,7 @@ static bool is_in_use(const struct volume *v)
 
 void volumes_check_copy(int machine, const char *name, const char *rows)
 {
-    EACH (v)
-        note_restore(v);
+    volumes_note_restores();
     EACH (v)
         if (v->machine == machine && cstr_eq(v->name, name) && !v->given_up &&
             !str_starts(str_of(v->rows), str_of(rows)) &&
@@ -171,6 +176,15 @@ void volumes_allow_restore(const char *claim, const char *backup)
 {
     restorable_claim = claim;
     chosen_backup = backup;
+}
+
+bool volumes_may_restore(const char *name)
+{
+    EACH (v)
+        if (restorable_claim && cstr_eq(v->name, name) &&
+            cstr_eq(restorable_claim + strlen(CLAIM_TEMPLATE "-"), v->pod))
+            return true;
+    return false;
 }
 
 void volumes_check_replacement(int machine, const char *directory, const char *uid)

@@ -41,8 +41,10 @@ const char *volumes_expect_back(struct volume *v);
  * a committed backup of it by that Backup, only while no pod uses them, and never after a pod has
  * written to its own result. */
 void volumes_allow_restore(const char *claim, const char *backup);
+bool volumes_may_restore(const char *name);
 void volumes_check_replacement(int machine, const char *directory, const char *uid);
 void volumes_check_restored(const char *uid);
+void volumes_note_restores(void); /* before a replicated volume's files disappear */
 
 void volumes_give_up(int machine);                 /* its disk is about to be wiped */
 void volumes_give_up_replicated(const char *name); /* all its copies are lost */
