@@ -127,11 +127,22 @@ def parts_go_and_return(c: Control) -> None:
     for path in ("", "/v1beta1", "/v1beta1/nodes", "/v1beta1/pods?fieldSelector=spec.nodeName%3Da&machine=true"):
         same(c.request("GET", "/apis/metrics.k8s.io" + path)[0], 404)
     same(c.api.call("GET", "/problems").get("items") or [], [])
+    c.api.create(thing("StorageClass", "nas", "storage.k8s.io/v1", provisioner="example.com/nas"))
     restart(c)
     until(lambda: defaults(c) + of_gateway(), all)
     wait_address(c, "pin0", "192.0.2.60")
     same(c.api.get("storageclass", "local")["metadata"]["annotations"]["storageclass.kubernetes.io/is-default-class"], "true")
     same(c.request("GET", "/apis/metrics.k8s.io/v1beta1/nodes")[0], 200)
+
+
+def another_default_stays(c: Control) -> None:
+    key = "storageclass.kubernetes.io/is-default-class"
+    restart(c, "--disable", "local-storage")
+    until(lambda: not c.api.find("storageclass", "local") and not c.api.find("configmap", "keelson-defaults", "kube-system"))
+    annotate(c, "storageclass", "nas", {key: "true"})
+    restart(c)
+    same(until(lambda: c.api.find("storageclass", "local"))["metadata"]["annotations"][key], "false")
+    c.api.delete("storageclass", "nas")
 
 
 def users_objects_stay(c: Control) -> None:
@@ -184,6 +195,7 @@ if __name__ == "__main__":
         ("the metrics API has no APIService in a chart's way, and that of an earlier release goes", metrics_has_no_api_service),
         ("Cilium's and kube-vip's annotations give their address, or a warning", pins_apply_or_warn),
         ("disabled parts lose their objects and addresses, and get them back", parts_go_and_return),
+        ("the class local returns without taking the place of another default", another_default_stays),
         ("an edited or replaced default object stays", users_objects_stay),
         ("without local storage, other volumes are bound and released", other_volumes_bind),
         ("each controller has a name, and `controllers` is all of them", single_controllers),

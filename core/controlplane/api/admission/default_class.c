@@ -2,7 +2,6 @@
 #include "controlplane/api/admission/default_class.h"
 #include "controlplane/api/object.h"
 #include "controlplane/api/server.h"
-#include "controlplane/api/status.h"
 
 struct find {
     struct arena *a;
@@ -31,18 +30,32 @@ static bool look(void *ctx, struct store_value *v)
     return true;
 }
 
-int default_class(struct write *w, const char *group, const char *resource,
-                  const char *const *annotations, const struct json **ret)
+static const struct json *find(struct api *api, struct arena *a, const char *group,
+                               const char *resource, const char *const *annotations)
 {
-    struct find f = {w->a, annotations, NULL};
-    struct str from = object_key_of(w->a, group, resource, STR(""), STR(""));
-    char *to = from.p ? arena_strndup(w->a, from.p, from.n) : NULL;
+    struct find f = {a, annotations, NULL};
+    struct str from = object_key_of(a, group, resource, STR(""), STR(""));
+    char *to = from.p ? arena_strndup(a, from.p, from.n) : NULL;
     struct store_snapshot *snap;
-    if (!to || store_snapshot_take(w->api->store, &snap) < 0)
-        return fail_memory(w->r);
+    if (!to || store_snapshot_take(api->store, &snap) < 0) {
+        a->failed = true;
+        return NULL;
+    }
     to[from.n - 1]++; /* behind the closing slash */
     store_snapshot_range(snap, from, str_make(to, from.n), look, &f);
     store_snapshot_release(snap);
-    *ret = f.found;
-    return w->a->failed ? fail_memory(w->r) : 0;
+    return f.found;
+}
+
+const struct json *default_storage_class(struct api *api, struct arena *a)
+{
+    static const char *const names[] = {"storageclass.kubernetes.io/is-default-class",
+                                        "storageclass.beta.kubernetes.io/is-default-class", NULL};
+    return find(api, a, "storage.k8s.io", "storageclasses", names);
+}
+
+const struct json *default_ingress_class(struct api *api, struct arena *a)
+{
+    static const char *const names[] = {"ingressclass.kubernetes.io/is-default-class", NULL};
+    return find(api, a, "networking.k8s.io", "ingressclasses", names);
 }

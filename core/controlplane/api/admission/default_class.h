@@ -2,11 +2,13 @@
 #ifndef API_ADMISSION_DEFAULT_CLASS_H
 #define API_ADMISSION_DEFAULT_CLASS_H
 
-#include "controlplane/api/write.h"
+#include "lib/codec/json.h"
 
-/* The newest object (of equals the first by name) that has one of these annotations, which end with
- * NULL, at "true"; NULL in *ret: there is none. nonzero: answered. */
-int default_class(struct write *w, const char *group, const char *resource,
-                  const char *const *annotations, const struct json **ret);
+struct api;
+
+/* The newest class that is annotated as the default; of equals, the first by name. NULL: there is
+ * none, or the arena has failed. */
+const struct json *default_storage_class(struct api *api, struct arena *a);
+const struct json *default_ingress_class(struct api *api, struct arena *a);
 
 #endif

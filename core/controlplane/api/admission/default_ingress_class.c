@@ -3,11 +3,11 @@
  * (plugin/pkg/admission/network/defaultingressclass).
  */
 #include "controlplane/api/admission/default_class.h"
+#include "controlplane/api/status.h"
+#include "controlplane/api/write.h"
 
 int admit_default_ingress_class(struct write *w)
 {
-    static const char *const names[] = {"ingressclass.kubernetes.io/is-default-class", NULL};
-    const struct json *class;
     if (!w->is_create || w->subresource[0] ||
         !cstr_eq(schema_resource_group(w->resource), "networking.k8s.io") ||
         !cstr_eq(schema_resource_plural(w->resource), "ingresses"))
@@ -15,9 +15,9 @@ int admit_default_ingress_class(struct write *w)
     if (!json_absent(json_path(w->object, "spec.ingressClassName")) ||
         json_get(json_path(w->object, "metadata.annotations"), "kubernetes.io/ingress.class"))
         return 0;
-    int rc = default_class(w, "networking.k8s.io", "ingressclasses", names, &class);
-    if (rc == 0 && class)
+    const struct json *class = default_ingress_class(w->api, w->a);
+    if (class)
         json_set_str(w->a, json_object_at(w->a, w->object, "spec"), "ingressClassName",
                      json_path_str(class, "metadata.name"));
-    return rc;
+    return w->a->failed ? fail_memory(w->r) : 0;
 }

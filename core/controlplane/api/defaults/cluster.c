@@ -1,5 +1,6 @@
 /* The default namespaces, Services, ConfigMaps and classes. See controlplane/api/default_objects.h.
  */
+#include "controlplane/api/admission/default_class.h"
 #include "controlplane/api/auth/signing/token_usage.h"
 #include "controlplane/api/default_objects.h"
 #include "controlplane/api/envtest.h"
@@ -260,6 +261,14 @@ static void add_dns(struct defaults *d)
         net_addr_format(&ip, false, text));
 }
 
+/* An upgrade must not give a class to the claims of a cluster that has chosen no default. */
+static bool becomes_default(struct defaults *d, const struct default_object *class)
+{
+    return format_allows(store_format(d->api->store), GATE_DELETED_VOLUMES)
+               ? !default_storage_class(d->api, d->arena)
+               : !defaults_any_stored(d, class->group, class->resource);
+}
+
 /* A ConfigMap records that the class was created, so that it stays deleted if a user deletes it. */
 static void add_storage_class(struct defaults *d)
 {
@@ -276,7 +285,7 @@ static void add_storage_class(struct defaults *d)
             "{'metadata':{'annotations':{'storageclass.kubernetes.io/is-default-class':'%s'%s}},"
             "'provisioner':'" STORAGE_LOCAL "','reclaimPolicy':'Delete',"
             "'allowVolumeExpansion':true,'volumeBindingMode':'WaitForFirstConsumer'}",
-            defaults_any_stored(d, class.group, class.resource) ? "false" : "true",
+            becomes_default(d, &class) ? "true" : "false",
             format_allows(store_format(d->api->store), GATE_DELETED_VOLUMES)
                 ? ",'" STORAGE_KEEP_DELETED "':'true'"
                 : "");
