@@ -7,15 +7,23 @@
 enum { LONGEST_FAULT_S = 70, MAX_APART_MS = 60 * 1000 };
 
 static bool switching; /* a lock */
+static bool requesting;
 
 void power_expect(struct machine *m)
 {
     m->may_go_down = m->disrupted = true;
 }
 
+bool power_is_requesting(void)
+{
+    return requesting;
+}
+
 static void request(int server, const char *words)
 {
+    requesting = true;
     const char *reason = owner_run_at(server, sim_text("%s --yes --no-wait", words), NULL);
+    requesting = false;
     if (reason && strstr(reason, "/recover"))
         sim_fail("the error offers a recovery that loses writes: %s", reason);
 }

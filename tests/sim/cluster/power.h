@@ -10,5 +10,7 @@ void power_shut_down_cluster(void);
 
 /* Call it before a request: the machine may go down in this boot, and its pods may stop. */
 void power_expect(struct machine *m);
+/* The owner's command still runs, so it may reach a machine that boots now. */
+bool power_is_requesting(void);
 
 #endif

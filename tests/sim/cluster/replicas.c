@@ -32,7 +32,9 @@ static void advance(void *ctx)
                 continue;
             replica_link_advance(c);
             replica_files_advance(c);
-            c->volume->has_lost_copy &= !drbd_model_generation(&c->model);
+            if (c->peer && drbd_model_generation(&c->model) &&
+                drbd_model_generation(&c->peer->model)) /* one may not have noticed the loss yet */
+                c->volume->has_lost_copy = false;
         }
 }
 

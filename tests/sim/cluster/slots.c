@@ -6,6 +6,7 @@
 #include "keelson_version.h"
 #include "lib/base/assert.h"
 #include "lib/release/manifest.h"
+#include "tests/sim/cluster/power.h"
 
 enum { MAX_STAGING_MS = 10000, MAX_FIRMWARE_S = 15, SLOW_FIRMWARE_S = 90 };
 
@@ -115,7 +116,8 @@ void slots_boot(struct machine *m)
     if (d->new_arguments == SPENT)
         note(d, "phase", "RolledBack");
     d->new_arguments = d->new_arguments == ARMED ? SPENT : EMPTY;
-    d->timed_out = d->reboots = d->stays_off = m->may_go_down = false;
+    m->may_go_down &= power_is_requesting() && !d->reboots;
+    d->timed_out = d->reboots = d->stays_off = false;
     sim_trace("node%d boots %s", m->id + 1, slots_version(m));
     world_write(m->id, BOOTED_RELEASE_FILE, str_of(slots_version(m)));
 }
