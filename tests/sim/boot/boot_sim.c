@@ -100,7 +100,9 @@ void assert_failed(const char *file, int line, const char *expr)
 
 void power_cycle(enum fault loss)
 {
-    if (machine.ready_ms && !machine.shutdown_ms)
+    const bool died_unwritten =
+        machine.dead_disk && str_find(state_file("boot-record"), str_of(machine.boot_id)) < 0;
+    if (machine.ready_ms && !machine.shutdown_ms && !died_unwritten)
         world.cut_boot = world.boots;
     if (machine.state_released && !machine.fault)
         world.clean_boots |= 1U << world.boots;
