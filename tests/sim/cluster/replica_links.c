@@ -59,6 +59,9 @@ static void try_to_connect(struct replica_copy *c)
     c->peer = other;
     other->peer = c;
     const enum drbd_model_handshake result = drbd_model_handshake(&c->model, &other->model, true);
+    c->volume->has_lost_copy |=
+        result == DRBD_HANDSHAKE_REFUSED &&
+        (c->model.device.disk == DRBD_DISKLESS || other->model.device.disk == DRBD_DISKLESS);
     trace(c, sim_text("has the handshake %d with node%d", result, other->machine + 1));
 }
 

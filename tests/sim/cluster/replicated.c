@@ -131,11 +131,13 @@ bool replicated_may_linger(int machine, const char *pod)
 
 static struct machine *find_survivor(const struct view *v)
 {
+    struct machine *best = NULL;
     EACH_MACHINE (m) /* also one whose reset is being refused */
         if (replicated_copy(v->record, str_of(m->name)) &&
-            replicas_is_whole(m->id, v->volume->name))
-            return m;
-    return NULL;
+            replicas_is_whole(m->id, v->volume->name) &&
+            (!best || replicas_is_current(m->id, v->volume->name)))
+            best = m;
+    return best;
 }
 
 static const char *promote(const struct view *v, const struct machine *m)
