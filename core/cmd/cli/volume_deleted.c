@@ -38,10 +38,10 @@ static void choose(struct deleted *d, const struct json *node, const struct json
     d->name = strrchr(d->path, '/') + 1;
 }
 
-/* A secondary knows little of its volume. The choice does not decide which copy is used. */
+/* A secondary does not know the class of its volume. The choice does not decide which copy is used. */
 static int rank(const struct json *node, const struct json *record)
 {
-    return 2 * (json_get(record, "capacity") != NULL) + condition_is_true(node, "Ready");
+    return 2 * (json_get(record, "storageClassName") != NULL) + condition_is_true(node, "Ready");
 }
 
 static int find(struct session *s, struct deleted *d, struct err *err)

@@ -517,6 +517,24 @@ static void undelete_both_copies(void)
     EXPECT(has_file(&app, "table", "old"));
 }
 
+/* The power has failed between the rename of the copy and the write of its record. */
+static void undelete_without_record(void)
+{
+    struct app app = {.primary = WORKER, .secondary = follower(NULL)};
+    app_start(&app);
+    const char *name = app.volume->name;
+    delete_app(&app);
+    WITHIN(20, is_gone(&app) ?: has_no_copy(app.secondary, name));
+    machine_power_off(WORKER);
+    world_remove(WORKER->id, sim_text(DATA_DIR "/volumes/%s" DELETED_VOLUME_RECORD_SUFFIX, name));
+    machine_power_on(WORKER);
+    task_sleep(60 * SECOND);
+    EXPECT(owner_run("volume undelete data-db-0"));
+    app.volume->deletable = false;
+    WITHIN(60, app_is_healthy(&app));
+    EXPECT(has_file(&app, "table", "old"));
+}
+
 static void purge_both_copies(void)
 {
     struct app app = {.primary = WORKER, .secondary = follower(NULL)};
@@ -726,6 +744,7 @@ const struct scenario replicated_operation_scenarios[] = {
     {"replicated/source-moves", FOUR_NODES, source_moves},
     {"replicated/undelete", FOUR_NODES, undelete},
     {"replicated/undelete-both-copies", FOUR_NODES, undelete_both_copies},
+    {"replicated/undelete-without-record", FOUR_NODES, undelete_without_record},
     {"replicated/purge-both-copies", FOUR_NODES, purge_both_copies},
     {"replicated/deletion", FOUR_NODES, deletion_leaves_nothing},
     {"replicated/restore-in-place", FOUR_NODES, restore_in_place},

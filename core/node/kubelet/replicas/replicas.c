@@ -251,6 +251,11 @@ bool replicas_has(const struct node *n, const char *volume)
     return replica_find(n->replicas, volume);
 }
 
+const struct json *replicas_record(const struct node *n, struct arena *a, const char *volume)
+{
+    return replica_object(replica_find(n->replicas, volume), a);
+}
+
 bool replicas_disown(const struct node *n, const char *volume)
 {
     const struct replicas *m = n->replicas;
@@ -286,7 +291,7 @@ bool replicas_are_lost(const struct node *n, const char *volume)
 {
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    const struct json *object = replica_object(replica_find(n->replicas, volume), &a);
+    const struct json *object = replicas_record(n, &a, volume);
     const struct replica_record record = replica_record_read(object, str_of(n->o.node_name));
     return !record.is_new && record.self.state == REPLICA_MISSING &&
            record.peer.state == REPLICA_MISSING;

@@ -25,6 +25,8 @@ int replicas_check_usable(const struct node *n, const char *volume, struct err *
 bool replicas_are_lost(const struct node *n, const char *volume);
 /* Whether a pod's volume is one of this node's copies. volume may be NULL. */
 bool replicas_has(const struct node *n, const char *volume);
+/* NULL: no record of that name has a copy here. */
+const struct json *replicas_record(const struct node *n, struct arena *a, const char *volume);
 
 /* Before a restore or an import: has the device grown, so that the new data fits beside the
  * present. Call it until it returns true, which it also does if the device cannot grow. */

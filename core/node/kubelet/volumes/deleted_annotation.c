@@ -2,7 +2,31 @@
 #include "kube/volume/deleted_volumes.h"
 #include "kube/volume/storage.h"
 #include "lib/base/limits.h"
+#include "lib/codec/quantity.h"
+#include "node/kubelet/replicas/replicas.h"
 #include "node/kubelet/volumes/deleted_int.h"
+
+/* A secondary has no PersistentVolume to describe its copy, and a record can be lost. Without
+ * `replicated`, an undelete would give pods the copy's own files. */
+static void complete_replica(const struct node *n, struct arena *a, const char *path,
+                             struct json *record)
+{
+    if (json_get(record, "capacity"))
+        return;
+    const struct json *spec = json_get(replicas_record(n, a, strrchr(path, '/') + 1), "spec");
+    if (!spec)
+        return;
+    const struct quantity size =
+        quantity_from_i64(json_path_i64(spec, "sizeBytes", 0), QUANTITY_BINARY_SI);
+    char text[QUANTITY_TEXT];
+    quantity_format(&size, text);
+    json_set_cstr(a, record, "capacity", text);
+    json_set_str(a, record, "namespace", json_path_str(spec, "claim.namespace"));
+    json_set_str(a, record, "claim", json_path_str(spec, "claim.name"));
+    json_set_bool(a, record, "replicated", true);
+    if (json_path_bool(spec, "encrypted", false))
+        json_set_bool(a, record, "encrypted", true);
+}
 
 static void put_disk(const struct deleted_disk *disk, struct arena *a, const struct json *published,
                      struct json *all)
@@ -14,9 +38,11 @@ static void put_disk(const struct deleted_disk *disk, struct arena *a, const str
             json_set_key(a, all, m->key, json_clone(a, m));
     LIST_EACH (v, &disk->volumes, link) {
         struct json *record;
-        if (!v->replaced && !v->purge_reason && !deleted_volume_is_expired(disk->owner, v) &&
-            json_parse(a, str_of(v->summary), NULL, &record, NULL) == 0)
-            json_set_key(a, all, str_of(v->path), record);
+        if (v->replaced || v->purge_reason || deleted_volume_is_expired(disk->owner, v) ||
+            json_parse(a, str_of(v->summary), NULL, &record, NULL) < 0)
+            continue;
+        complete_replica(disk->owner->node, a, v->path, record);
+        json_set_key(a, all, str_of(v->path), record);
     }
 }
 

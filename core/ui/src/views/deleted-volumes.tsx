@@ -17,9 +17,10 @@ function labelOf({ namespace, claim, name }: DeletedVolume): string {
   return claim ? join("/", namespace, claim) : name;
 }
 
-/** Both nodes of a replicated volume may keep it, and only the primary has its size and class. */
+/** Both nodes of a replicated volume may keep it, and only the primary knows its class. */
 function describedCopy(all: DeletedVolume[], volume: DeletedVolume): DeletedVolume {
-  return volume.capacity ? volume : (all.find(({ name, capacity }) => name === volume.name && capacity) ?? volume);
+  if (volume.storageClassName !== undefined) return volume;
+  return all.find((other) => other.name === volume.name && other.storageClassName !== undefined) ?? volume;
 }
 
 function UndeleteForm({ volume }: { volume: DeletedVolume }): VNode {
