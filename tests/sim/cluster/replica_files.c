@@ -7,7 +7,7 @@
 #include "tests/sim/cluster/replicas_int.h"
 #include "tests/sim/cluster/volumes.h"
 
-enum { WRITE_MS = 250, MAX_VERSIONS = 1 << 14, MAX_FILES_BYTES = 1 << 20 };
+enum { WRITE_MS = 250, MAX_VERSIONS = 1 << 14, MAX_FILES_BYTES = 1 << 20, MAX_OLD_PEER_S = 3 };
 
 #define KEY_FILE "/key-id"
 
@@ -88,12 +88,23 @@ void replica_files_check_promotion(struct replica_copy *c, bool forced)
         other->discarded = other != c;
 }
 
+/* The limit of DRBD in docs/internals/replication.md, which the kubelet must end soon. */
+static bool uses_old_peer(struct replica_copy *c)
+{
+    if (!c->old_peer_ns || c->model.device.disk != DRBD_DISKLESS)
+        return false;
+    if (sim.now_ns - c->old_peer_ns > MAX_OLD_PEER_S * SECOND)
+        sim_fail("node%d still serves %s from a peer that is behind", c->machine + 1,
+                 c->volume->name);
+    return true;
+}
+
 /* A read that fails makes the file system fail. */
 static uint32_t read_block(struct replica_copy *c, unsigned block)
 {
     uint32_t value = 0;
     c->failed |= !drbd_model_read(&c->model, copy_peer(c), block, &value);
-    if (!c->failed && !c->discarded && value < c->volume->acknowledged[block])
+    if (!c->failed && !c->discarded && value < c->volume->acknowledged[block] && !uses_old_peer(c))
         sim_fail("%s has lost an acknowledged write: node%d reads %u instead of %u from block %u",
                  c->volume->name, c->machine + 1, value, c->volume->acknowledged[block], block);
     return value;
@@ -102,7 +113,7 @@ static uint32_t read_block(struct replica_copy *c, unsigned block)
 static void acknowledge(struct replica_copy *c, unsigned block)
 {
     struct replica_volume *v = c->volume;
-    if (c->discarded || (block == PODS_BLOCK && !running_user(c)))
+    if (c->discarded || (block == PODS_BLOCK && !running_user(c)) || uses_old_peer(c))
         return;
     EACH_COPY(other)
     if (other != c && other->volume == v && other->mount && !other->discarded && !other->failed &&
@@ -271,6 +282,7 @@ void replica_files_unmount(struct replica_copy *c)
     volumes_note_restores();
     world_remove(c->machine, c->mount);
     c->mount = NULL;
+    c->old_peer_ns = 0;
     memset(c->pending, 0, sizeof c->pending);
 }
 

@@ -140,7 +140,7 @@ bool replicas_are_used(int machine)
 bool replicas_check_removal(int machine, const char *directory)
 {
     const char *name = strrchr(directory, '/') + 1;
-    const struct replica_volume *v = replicas_volume(name);
+    struct replica_volume *v = replicas_volume(name);
     const struct replica_copy *c = v ? read_copy(machine, directory) : NULL;
     bool is_last = c && replica_files_are_current(c);
     EACH_MACHINE (m)
@@ -148,6 +148,8 @@ bool replicas_check_removal(int machine, const char *directory)
     if (c && (copy_is_configured(c) || (is_last && !v->deletable)))
         sim_fail("node%d removes the %s copy of %s", machine + 1,
                  copy_is_configured(c) ? "attached" : "last current", name);
+    if (v && v->deletable && world_is_disk_full(machine)) /* it is purged at once */
+        v->has_lost_copy = true;
     return v;
 }
 
@@ -158,8 +160,13 @@ void replicas_break_disk(int machine, bool is_broken)
     sim_trace("node%d: the disk of its copies %s", machine + 1, is_broken ? "fails" : "works");
     broken[machine] = is_broken;
     EACH_COPY(c)
-    if (c->machine == machine && is_broken)
+    if (c->machine == machine && is_broken) {
+        if (c->mount && c->model.device.exchanging_bitmaps) {
+            c->old_peer_ns = sim.now_ns;
+            c->volume->has_lost_copy = true;
+        }
         drbd_model_disk_error(&c->model, copy_peer(c));
+    }
 }
 
 void replicas_power_off(int machine)

@@ -27,8 +27,8 @@ struct replica_volume {
     int64_t written_ns;       /* its time; 0: there was none */
     int64_t longest_pause_ns; /* between two of those; a scenario may clear it */
     unsigned full_syncs;      /* the resynchronizations of all blocks that have ended */
-    /* Since its copies were last in sync: to a wiped disk, or to the limit of DRBD in
-     * docs/internals/replication.md. */
+    /* Since its copies were last in sync: to a wiped or full disk, or to the limit of DRBD
+     * in docs/internals/replication.md. */
     bool has_lost_copy;
 
     /* Set by the owner. */

@@ -14,7 +14,8 @@ struct replica_copy {
     int machine;
     const char *directory; /* its own */
     uint16_t port;
-    bool discarded; /* the owner has promoted another */
+    bool discarded;      /* the owner has promoted another */
+    int64_t old_peer_ns; /* when its disk failed as it connected to a peer that is behind; or 0 */
 
     struct net_addr address, peer_address;
     struct replica_copy *peer;
