@@ -38,7 +38,7 @@ static void choose(struct deleted *d, const struct json *node, const struct json
     d->name = strrchr(d->path, '/') + 1;
 }
 
-/* A secondary does not know the class of its volume. The choice does not decide which copy is used. */
+/* Only a primary knows the volume's class. The choice does not decide which copy is used. */
 static int rank(const struct json *node, const struct json *record)
 {
     return 2 * (json_get(record, "storageClassName") != NULL) + condition_is_true(node, "Ready");
@@ -61,7 +61,7 @@ static int find(struct session *s, struct deleted *d, struct err *err)
             const char *name = arena_printf(s->arena, "pv%s (", strrchr(r->key.p, '/'));
             if (!name)
                 found = NULL;
-            else if (!strstr(found, name))
+            else if (!json_path_bool(r, "replicated", false) || !strstr(found, name))
                 found = arena_printf(s->arena, "%s%s%s%s)", found, count++ ? ", " : "", name,
                                      json_path_cstr(r, "deleted"));
         }
@@ -255,6 +255,9 @@ static int undelete(struct session *s, struct undelete *u, struct err *err)
     progress_clear(&s->progress);
     terminal_line(stdout, "Undeleted %s on %s, as the claim %s/%s.", u->volume.name,
                   u->volume.node_name, u->ns, u->claim);
+    if (!json_get(record, "storageClassName"))
+        terminal_line(stderr, "Warning: the volume's StorageClass was not kept, so the claim has "
+                              "none, and cannot be expanded.");
     if (!json_path_bool(record, "hasMetadata", false))
         terminal_line(stdout, "No labels or annotations were kept. If a Backup selects claims by "
                               "label, label it again.");
@@ -275,7 +278,7 @@ int volume_undelete_main(const struct args *a)
 
 /* ---- purge ---- */
 
-static int purge(struct session *s, const struct deleted *d, bool yes, struct err *err)
+static int purge_copy(struct session *s, const struct deleted *d, struct err *err)
 {
     const char *path = arena_printf(s->arena, "%s" DELETED_VOLUME_SUFFIX, d->path);
     if (!path)
@@ -283,23 +286,39 @@ static int purge(struct session *s, const struct deleted *d, bool yes, struct er
     const char *const parameters[] = {"path", path, "mode", "recursive", NULL};
     const struct session_request r = {.path =
                                           repair_path(s, d->node_name, "removefiles", parameters)};
-    int rc = terminal_confirm(yes, NULL, err, "This removes %s on node %s for good.", path,
-                              d->node_name);
-    if (rc == 0 && (rc = repair_send(s, d->node_name, r, err)) == 0)
+    const int rc = repair_send(s, d->node_name, r, err);
+    if (rc == 0)
         terminal_line(stdout, "Purged %s on %s.", d->name, d->node_name);
     return rc;
 }
 
-static int purge_copies(struct session *s, struct deleted *d, bool yes, struct err *err)
+/* The result is all zero if no other node keeps a copy. */
+static struct deleted find_other_copy(struct session *s, const struct deleted *d)
 {
-    int rc = 0;
+    struct deleted other = {0};
     for (const struct json *node = json_first(d->nodes); node; node = node->next)
-        for (const struct json *r = json_first(storage_deleted_volumes(s->arena, node));
-             r && rc == 0; r = r->next)
-            if (matches(s, d, r)) {
-                choose(d, node, r);
-                rc = purge(s, d, yes, err);
-            }
+        for (const struct json *r = json_first(storage_deleted_volumes(s->arena, node)); r;
+             r = r->next)
+            if (node != d->node && matches(s, d, r))
+                choose(&other, node, r);
+    return other;
+}
+
+/* A node that is down does not save the other's copy. */
+static int purge(struct session *s, const struct deleted *d, bool yes, struct err *err)
+{
+    const struct deleted other = find_other_copy(s, d);
+    struct err other_err = {0};
+    int rc = terminal_confirm(yes, NULL, err,
+                              "This removes %s" DELETED_VOLUME_SUFFIX " on node %s%s%s for good.",
+                              d->path, d->node_name, other.record ? ", and its copy on node " : "",
+                              other.record ? other.node_name : "");
+    if (rc < 0)
+        return rc;
+    const int other_rc = other.record ? purge_copy(s, &other, &other_err) : 0;
+    rc = purge_copy(s, d, err);
+    if (rc == 0 && (rc = other_rc) < 0)
+        *err = other_err;
     return rc;
 }
 
@@ -310,5 +329,5 @@ int volume_purge_main(const struct args *a)
     struct err err = {0};
     session_init(&s, a);
     const int rc = find(&s, &d, &err);
-    return session_finish(&s, rc < 0 ? rc : purge_copies(&s, &d, a->flags[FLAG_YES], &err), &err);
+    return session_finish(&s, rc < 0 ? rc : purge(&s, &d, a->flags[FLAG_YES], &err), &err);
 }

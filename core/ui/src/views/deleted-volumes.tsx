@@ -19,7 +19,7 @@ function labelOf({ namespace, claim, name }: DeletedVolume): string {
 
 /** Both nodes of a replicated volume may keep it, and only the primary knows its class. */
 function describedCopy(all: DeletedVolume[], volume: DeletedVolume): DeletedVolume {
-  if (volume.storageClassName !== undefined) return volume;
+  if (!volume.replicated || volume.storageClassName !== undefined) return volume;
   return all.find((other) => other.name === volume.name && other.storageClassName !== undefined) ?? volume;
 }
 
