@@ -437,5 +437,6 @@ STEPS = [
 ]
 
 if __name__ == "__main__":
+    os.environ.update(SOCKETS)
     host_node.enter_namespace()
     run(host_node.HostNode(), STEPS)

@@ -61,6 +61,7 @@ void power_reboot(void)
     power_expect(m);
     request(owner_server(), sim_text("reboot %s --force", m->name));
     await_machines();
+    m->may_go_down = false;
     switching = false;
 }
 

@@ -48,6 +48,13 @@ static struct replica_copy *find_listener(const struct replica_copy *c)
     return NULL;
 }
 
+/* The limit of DRBD: the primary's disk has failed just before the handshake. */
+static bool is_taken_as_current(const struct replica_copy *c, const struct replica_copy *primary)
+{
+    return c->model.device.link == DRBD_CONNECTED && c->model.device.disk == DRBD_UP_TO_DATE &&
+           primary->model.device.disk == DRBD_DISKLESS;
+}
+
 static void try_to_connect(struct replica_copy *c)
 {
     struct replica_copy *other = find_listener(c);
@@ -59,9 +66,9 @@ static void try_to_connect(struct replica_copy *c)
     c->peer = other;
     other->peer = c;
     const enum drbd_model_handshake result = drbd_model_handshake(&c->model, &other->model, true);
-    c->volume->has_lost_copy |=
-        result == DRBD_HANDSHAKE_REFUSED &&
-        (c->model.device.disk == DRBD_DISKLESS || other->model.device.disk == DRBD_DISKLESS);
+    if (result == DRBD_HANDSHAKE_REFUSED &&
+        (is_taken_as_current(c, other) || is_taken_as_current(other, c)))
+        c->volume->has_lost_copy = true;
     trace(c, sim_text("has the handshake %d with node%d", result, other->machine + 1));
 }
 

@@ -140,7 +140,7 @@ bool replicas_are_used(int machine)
 bool replicas_check_removal(int machine, const char *directory)
 {
     const char *name = strrchr(directory, '/') + 1;
-    struct replica_volume *v = replicas_volume(name);
+    const struct replica_volume *v = replicas_volume(name);
     const struct replica_copy *c = v ? read_copy(machine, directory) : NULL;
     bool is_last = c && replica_files_are_current(c);
     EACH_MACHINE (m)
@@ -148,8 +148,6 @@ bool replicas_check_removal(int machine, const char *directory)
     if (c && (copy_is_configured(c) || (is_last && !v->deletable)))
         sim_fail("node%d removes the %s copy of %s", machine + 1,
                  copy_is_configured(c) ? "attached" : "last current", name);
-    if (v && v->deletable && world_is_disk_full(machine)) /* it is purged at once */
-        v->has_lost_copy = true;
     return v;
 }
 

@@ -245,8 +245,12 @@ void volumes_check_removal(int machine, const char *directory)
 
 void volumes_check_move(int machine, const char *directory, enum deleted_volume_action action)
 {
-    if (action == DELETED_VOLUME_KEEP || action == DELETED_VOLUME_PURGE)
-        check_deletion(machine, directory, action == DELETED_VOLUME_KEEP);
+    struct replica_volume *replicated = replicas_volume(strrchr(directory, '/') + 1);
+    if (action != DELETED_VOLUME_KEEP && action != DELETED_VOLUME_PURGE)
+        return;
+    check_deletion(machine, directory, action == DELETED_VOLUME_KEEP);
+    if (replicated && world_is_disk_full(machine))
+        replicated->has_lost_copy = true;
 }
 
 void volumes_give_up(int machine)

@@ -497,8 +497,8 @@ static void keep_both_copies(struct app *app)
     machine_power_off(app->secondary);
     app->volume->deletable = true;
     UNTIL(owner_delete(app_path(app)) ?: owner_delete(app_claim_path(app)));
-    EXPECT(owner_failure("the pod", owner_request("DELETE", CORE_API "/pods/db-0",
-                                                  "{\"gracePeriodSeconds\":0}")));
+    EXPECT(owner_failure(
+        "the pod", owner_request("DELETE", CORE_API "/pods/db-0", "{\"gracePeriodSeconds\":0}")));
     WITHIN(60, app_has_phase(app, REPLICATED_DELETED));
     machine_power_on(app->primary);
     machine_power_on(app->secondary);
