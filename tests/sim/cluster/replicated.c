@@ -20,6 +20,9 @@ struct view {
     struct replica_volume *volume;
 };
 
+/* A volume that waits, although no node has ever had a copy: its record was restored. */
+static const char *never_created;
+
 const char *replicated_apply_class(void)
 {
     return owner_apply("/apis/storage.k8s.io/v1/storageclasses/" REPLICATED_CLASS,
@@ -46,11 +49,14 @@ static const char *describe_copy(const struct json *copy)
     return text;
 }
 
-static bool trace_record(void *ctx, const char *type, const struct json *record)
+static bool observe_record(void *ctx, const char *type, const struct json *record)
 {
     const struct json *spec = json_get(record, "spec"), *status = json_get(record, "status");
     const char *copies = "";
     (void)ctx;
+    if (!replicas_volume(name_of(record)) &&
+        strstr(json_path_cstr(status, "message"), "delete the claim"))
+        never_created = sim_text("%s", name_of(record));
     JSON_EACH (copy, sim.trace ? json_get(spec, "copies") : NULL) {
         const struct json *report = replicated_report(record, json_path_str(copy, "node"));
         copies = sim_text("%s %s", copies, describe_copy(report ?: copy));
@@ -70,7 +76,7 @@ static void watch_records(void *ctx)
     (void)ctx;
     for (;; task_sleep(200 * MS))
         world_watch(owner_api(owner_server()), REPLICATED_VOLUMES_PATH "?watch=1", WATCH_S,
-                    trace_record, NULL);
+                    observe_record, NULL);
 }
 
 void replicated_observe(void)
@@ -157,6 +163,9 @@ static bool has_whole_copy(const struct view *v)
 static void tend(const struct json *claim)
 {
     struct view v;
+    if (never_created && !replicas_volume(never_created) &&
+        cstr_eq(json_path_cstr(claim, "spec.volumeName"), never_created))
+        volumes_delete_claim(claim);
     if (look_at(name_of(claim), &v) || !v.volume->has_lost_copy)
         return;
     if (has_phase(&v, REPLICATED_HEALTHY) || has_phase(&v, REPLICATED_DEGRADED))
@@ -180,7 +189,8 @@ static void tend_all(void *ctx)
     const struct json *claims;
     (void)ctx;
     for (;; task_sleep(10 * SECOND))
-        if (replicas_have_lost_copy() && !owner_list(CORE_API "/persistentvolumeclaims", &claims))
+        if ((replicas_have_lost_copy() || never_created) &&
+            !owner_list(CORE_API "/persistentvolumeclaims", &claims))
             JSON_EACH (claim, claims)
                 tend(claim);
 }

@@ -412,7 +412,9 @@ static void restore_given_up(void)
     EXPECT(matches(world_read(app.volume->writer, file_of(&app, "rows")).p, rows));
 }
 
-static void convert(void)
+#define CLONE_OF_LOCAL "dataSource: {kind: PersistentVolumeClaim, name: local}"
+
+static void create_local_volume(void)
 {
     EXPECT(
         owner_apply(CLAIMS "local",
@@ -423,9 +425,12 @@ static void convert(void)
                      "volumes: [{name: data, persistentVolumeClaim: {claimName: local}}]");
     world_write(WORKER->id, sim_text("%s/table", container_of(WORKER, "first")->pod->volume),
                 STR("old"));
-    struct app app = {.claim_spec = "dataSource: {kind: PersistentVolumeClaim, name: local}",
-                      .primary = WORKER,
-                      .secondary = NODE2};
+}
+
+static void convert(void)
+{
+    create_local_volume();
+    struct app app = {.claim_spec = CLONE_OF_LOCAL, .primary = WORKER, .secondary = NODE2};
     app_start(&app);
     machine_power_off(WORKER);
     WITHIN(60, app_writes_on(&app, NODE2));
@@ -675,6 +680,47 @@ static void restore_brings_data_back(void)
     WITHIN(90, app_is_healthy(&app) ?: unless(app_is_paused(&app), "it does not write"));
 }
 
+/* The backup has the volume's record, and no node has created a copy. */
+static void restore_during_creation(struct app *app)
+{
+    restart_with_config(NODE1, PASSPHRASE);
+    EACH_NODE (m)
+        cordon(m, m != app->primary && m != app->secondary);
+    machine_power_off(app->primary);
+    machine_power_off(app->secondary);
+    app_create(app);
+    WITHIN(5, matches(field(REPLICATED_VOLUMES_PATH, "items"), REPLICATED_PROVISIONING));
+    UNTIL(owner_run_at(NODE1->id, "backup " BACKUP_FILE, NULL));
+    replace_control_plane();
+    machine_power_on(app->primary);
+    machine_power_on(app->secondary);
+}
+
+static void restore_during_clone(void)
+{
+    nodes_add(false);
+    struct app app = {.claim_spec = CLONE_OF_LOCAL, .primary = WORKER, .secondary = WORKER2};
+    create_local_volume();
+    restore_during_creation(&app);
+    WITHIN(120, equals(field(app_claim_path(&app), "status.phase"), "Bound"));
+    app_await(&app);
+    EXPECT(has_file(&app, "table", "old"));
+}
+
+/* The record cannot tell whether the volume has had data since the backup. */
+static void restore_during_provisioning(void)
+{
+    nodes_add(false);
+    struct app app = {.primary = WORKER, .secondary = WORKER2};
+    restore_during_creation(&app);
+    WITHIN(120, matches(events_of("data-db-0"), "delete the claim"));
+    EXPECT(owner_delete(app_path(&app)) ?: owner_delete(app_claim_path(&app)));
+    WITHIN(60, owner_is_gone(app_claim_path(&app))
+                   ?: equals_number(
+                          json_count(json_get(fetch("/api/v1/persistentvolumes"), "items")), 0));
+    app_start(&app);
+}
+
 /* DRBD refuses a peer that is smaller, and the restored record has the former size. */
 static void restore_before_expansion(void)
 {
@@ -751,6 +797,8 @@ const struct scenario replicated_operation_scenarios[] = {
     {"replicated/restore-changes-nothing", FOUR_NODES, restore_changes_nothing},
     {"replicated/restore-from-backup", FOUR_NODES, restore_from_backup},
     {"replicated/restore-brings-data-back", FOUR_NODES, restore_brings_data_back},
+    {"replicated/restore-during-clone", FOUR_NODES, restore_during_clone},
+    {"replicated/restore-during-provisioning", FOUR_NODES, restore_during_provisioning},
     {"replicated/restore-before-expansion", FOUR_NODES, restore_before_expansion},
     {"replicated/quorum-recovery", FOUR_NODES, quorum_recovery},
     {0},

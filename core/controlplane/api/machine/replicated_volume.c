@@ -62,7 +62,7 @@ static void follow_rename(struct write *w, const struct json *copy)
 static void prepare_update(struct write *w)
 {
     set_labels(w);
-    if (becomes_new(w)) /* both copies are lost, and it begins again for a restore */
+    if (becomes_new(w)) /* both copies are lost, and it begins again for a restore or clone */
         json_set(w->a, w->object, "status", json_new(w->a, JSON_OBJECT));
     if (!cstr_eq(w->r->user.name, USER_NODE_RENAME) || !json_get(w->object, "status"))
         return;

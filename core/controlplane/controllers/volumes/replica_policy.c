@@ -221,7 +221,8 @@ static bool starts_over(const struct step *s)
 {
     const bool is_lost = has_lost_copy(s->first) && has_lost_copy(s->second) &&
                          (s->first->exists || s->second->exists);
-    return has_lasted(s, REPLICA_TIMER_LOST, is_lost && s->f->restoring && !is_new(s),
+    const bool will_be_filled = s->f->restoring || s->f->cloning;
+    return has_lasted(s, REPLICA_TIMER_LOST, is_lost && will_be_filled && !is_new(s),
                       REPLICA_FIRST_REPORT_MS);
 }
 

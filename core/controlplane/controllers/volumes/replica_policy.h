@@ -77,7 +77,7 @@ struct replica_verdict {
     const char *primary; /* for spec.primary */
     bool takeover;
     bool is_ready;      /* spec.new ends, unless the peer is replaced */
-    bool starts_over;   /* as a new volume: both copies are lost, and a restore waits */
+    bool starts_over;   /* as a new volume: both copies are lost, and a restore or clone waits */
     bool may_rebuild;   /* the primary runs without the second copy */
     bool replaces_peer; /* the second node, by any other */
     /* The spec is older than the copy on `witness`, whose peer is `successor`. NULL: it is not. */

@@ -105,7 +105,8 @@ static void describe_lacking(struct writer *w)
     if (first_lacks && second_lacks) {
         say(w,
             "Start or repair them. If both copies are lost, delete the Node of one that will not "
-            "return, and run `keelson volume restore`.");
+            "return, and run `keelson volume restore`. Without a backup, delete the claim, and "
+            "create it again.");
     } else if (first_lacks || second_lacks) {
         if (first_lacks && w->f->has_primary && !other->is_current)
             say(w, "The copy on node %s is outdated.", other->name);

@@ -263,6 +263,8 @@ static void the_pair_changes_only_while_no_current_copy_is_dropped(void **state)
         {.w = {.status = GIVEN_UP, .nodes = "ar bx", .after_s = 600}, ""},
         {.w = {.status = MISSING, .after_s = 600}, ""},
         {.w = {.status = MISSING, .nodes = "ar", .after_s = 10}, "o"},
+        {.w = {.status = MISSING, .nodes = "ac", .after_s = 10}, "o"},
+        {.w = {.status = GIVEN_UP, .nodes = "ac bx", .after_s = 600}, ""},
         {.w = {.status = MISSING, .nodes = "ar bd", .after_s = 600}, ""},
         {.w = {.status = FORGOTTEN(REPORT("a", "Missing", ""), SILENT("b")),
                .nodes = "ar bx",
