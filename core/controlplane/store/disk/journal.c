@@ -323,10 +323,8 @@ int journal_append(struct journal *j, struct raft_entry *const *entries, size_t 
         return io_error(j, err, rc, "fsync", at);
     j->syncs++;
     j->last_index = entries[count - 1]->index;
-    if (j->frame.cap > 512 * 1024) {
+    if (j->frame.cap > 16 * 1024) /* or an idle store would keep the memory of its largest batch */
         buf_done(&j->frame);
-        buf_init(&j->frame, JOURNAL_FRAME_MAX);
-    }
     return 0;
 }
 

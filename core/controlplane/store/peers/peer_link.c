@@ -14,7 +14,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/mem.h"
 
-enum { VERSION = 1, FRAME_HEAD = 5, HELLO_LEAST = 21, HELLO_MOST = HELLO_LEAST + PEER_LINK_ADDRESS, TURNS = 32, KEEP_BYTES = 256 * 1024 };
+enum { VERSION = 1, FRAME_HEAD = 5, HELLO_LEAST = 21, HELLO_MOST = HELLO_LEAST + PEER_LINK_ADDRESS, TURNS = 32, BACKLOG_BYTES = 256 * 1024 };
 enum { CONGESTED_BYTES = 16 * 1024 };
 enum kind { HELLO = 1, MESSAGE, PING, PONG };
 enum state { CONNECTING, GREETING, OPEN, CLOSED };
@@ -211,8 +211,6 @@ static void frames(struct peer_link *l)
         if (l->state != CLOSED)
             buf_consume(&l->in, 4 + size);
     }
-    if (l->state != CLOSED && !buf_len(&l->in) && l->in.cap > KEEP_BYTES)
-        buf_done(&l->in);
 }
 
 /* ---- the engine ---- */
@@ -240,11 +238,8 @@ static bool fill(struct peer_link *l)
         buf_consume(&l->out, n);
         any = true;
     }
-    if (any && !buf_len(&l->out)) {
+    if (any && !buf_len(&l->out))
         peer_tls_flush(l->tls);
-        if (l->out.cap > KEEP_BYTES)
-            buf_done(&l->out);
-    }
     return any;
 }
 
@@ -392,11 +387,20 @@ static void sample_progress(struct peer_link *l)
     l->congested = queued >= CONGESTED_BYTES;
 }
 
+/* Otherwise an idle link would keep the memory of its largest burst. */
+static void free_if_empty(struct buf *b)
+{
+    if (!buf_len(b))
+        buf_done(b);
+}
+
 static void tick(void *ctx)
 {
     struct peer_link *l = ctx;
     int64_t now = loop_now_ms(l->o.loop);
     enter(l);
+    free_if_empty(&l->in);
+    free_if_empty(&l->out);
     if (l->state != OPEN && now - l->begun_ms >= PEER_LINK_OPEN_MS) {
         end(l, -E_TIMEOUT, "no response");
     } else if (l->state == OPEN && l->dialed) {
@@ -404,7 +408,7 @@ static void tick(void *ctx)
         sample_progress(l);
         if (now - l->heard_ms >= PEER_LINK_SILENT_MS + l->o.extra_silent_ms) {
             end(l, -E_TIMEOUT, "it stopped responding");
-        } else if (buf_len(&l->out) < KEEP_BYTES) {
+        } else if (buf_len(&l->out) < BACKLOG_BYTES) {
             put64(p, (uint64_t)loop_now_ns(l->o.loop));
             frame_head(&l->out, sizeof p, PING);
             buf_append(&l->out, p, sizeof p);
@@ -436,7 +440,7 @@ static int make(const struct peer_link_options *o, uint64_t peer, bool dialed, s
     loop_timer_init(&l->timer, tick, l);
     loop_task_init(&l->send, send_now, l);
     buf_init(&l->in, PEER_LINK_MESSAGE_MAX + 64 * 1024);
-    buf_init(&l->out, PEER_LINK_QUEUE_BYTES + PEER_LINK_MESSAGE_MAX + KEEP_BYTES);
+    buf_init(&l->out, PEER_LINK_QUEUE_BYTES + PEER_LINK_MESSAGE_MAX + BACKLOG_BYTES);
     int rc = peer_tls_new(o->identity, dialed ? name : NULL, loop_realtime_ns(o->loop) / 1000000000, &l->tls);
     if (rc < 0) {
         mem_free(l);
