@@ -22,6 +22,8 @@ struct view {
 
 /* A volume that waits, although no node has ever had a copy: its record was restored. */
 static const char *never_created;
+/* One that has lost its claim to a restore, and both copies. */
+static const char *abandoned;
 
 const char *replicated_apply_class(void)
 {
@@ -54,6 +56,8 @@ static bool observe_record(void *ctx, const char *type, const struct json *recor
     const struct json *spec = json_get(record, "spec"), *status = json_get(record, "status");
     const char *copies = "";
     (void)ctx;
+    if (strstr(json_path_cstr(status, "message"), "No claim uses this volume"))
+        abandoned = sim_text("%s", name_of(record));
     if (!replicas_volume(name_of(record)) &&
         strstr(json_path_cstr(status, "message"), "delete the claim"))
         never_created = sim_text("%s", name_of(record));
@@ -184,15 +188,31 @@ static void tend(const struct json *claim)
     }
 }
 
+static void erase_abandoned(void)
+{
+    const struct view v = {.volume = abandoned ? replicas_volume(abandoned) : NULL};
+    if (!v.volume || has_whole_copy(&v))
+        return;
+    v.volume->deletable = true;
+    volumes_give_up_replicated(abandoned);
+    if (!owner_delete(sim_text("/api/v1/persistentvolumes/%s", abandoned)))
+        sim_trace("%s", owner_patch(sim_text(REPLICATED_VOLUMES_PATH "/%s", abandoned),
+                                    "{\"spec\":{\"deletion\":\"Erase\"}}")
+                            ?: "the abandoned volume is erased");
+    abandoned = NULL; /* the watch reports it again if it stays */
+}
+
 static void tend_all(void *ctx)
 {
     const struct json *claims;
     (void)ctx;
-    for (;; task_sleep(10 * SECOND))
+    for (;; task_sleep(10 * SECOND)) {
+        erase_abandoned();
         if ((replicas_have_lost_copy() || never_created) &&
             !owner_list(CORE_API "/persistentvolumeclaims", &claims))
             JSON_EACH (claim, claims)
                 tend(claim);
+    }
 }
 
 void replicated_create(void)

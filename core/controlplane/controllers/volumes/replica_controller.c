@@ -52,6 +52,7 @@ static void read_facts(struct pass *x)
         n->ready = condition_is_true(node, "Ready");
     }
     f->has_volume = x->volume;
+    f->has_claim = x->claim;
     f->restoring = storage_annotation(x->claim, VOLUME_RESTORE_HOLD).n;
     f->cloning = storage_annotation(x->volume, STORAGE_CLONE_OF).n;
     f->now_ms = loop_now_ms(x->d->u->unit.client.loop);

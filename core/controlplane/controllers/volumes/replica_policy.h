@@ -50,6 +50,7 @@ struct replica_facts {
     struct replica_pod *pods;
     size_t pod_count;
     bool has_volume;
+    bool has_claim; /* if not, another claim may have the name in spec.claim */
     bool restoring; /* a VolumeRestore holds the claim */
     bool cloning;   /* the first primary has yet to copy its source */
     bool key_missing;

@@ -65,11 +65,16 @@ static void say_unconnected(struct writer *w)
 
 static void say_promote(struct writer *w, const char *condition, const struct replica_node *n)
 {
-    say(w,
-        "%s `keelson volume promote %s -n %s --node %s` continues with the copy on %s. The writes "
-        "that it lacks are then lost.",
-        condition, json_path_cstr(w->f->record, "spec.claim.name"),
-        json_path_cstr(w->f->record, "spec.claim.namespace"), n->name, n->name);
+    const struct json *record = w->f->record;
+    if (w->f->has_claim)
+        say(w, "%s `keelson volume promote %s -n %s", condition,
+            json_path_cstr(record, "spec.claim.name"),
+            json_path_cstr(record, "spec.claim.namespace"));
+    else
+        say(w, "%s `keelson volume promote pv/%s", condition,
+            json_path_cstr(record, "metadata.name"));
+    say(w, "--node %s` continues with the copy on %s. The writes that it lacks are then lost.",
+        n->name, n->name);
 }
 
 static void describe_deleted(struct writer *w)
@@ -102,7 +107,12 @@ static void describe_lacking(struct writer *w)
     for (const struct replica_node *n = w->first; n <= w->second; n++)
         if (!say_trouble(w, n) && replicated_is_absent(n->entry))
             say(w, "Node %s has no usable copy.", n->name);
-    if (first_lacks && second_lacks) {
+    if (first_lacks && second_lacks && !w->f->has_claim) {
+        say(w,
+            "Start or repair them. No claim uses this volume. If both copies are lost, delete any "
+            "PersistentVolume %s, and set spec.deletion of that ReplicatedVolume to Erase.",
+            json_path_cstr(w->f->record, "metadata.name"));
+    } else if (first_lacks && second_lacks) {
         say(w,
             "Start or repair them. If both copies are lost, delete the Node of one that will not "
             "return, and run `keelson volume restore`. Without a backup, delete the claim, and "

@@ -21,9 +21,9 @@
 #define FAILED(node) REPORT(node, "Unavailable", ",'message':'no module'")
 #define NEW          ",'new':true"
 
-/* A word for each: a name, then d for not ready, x for deleted, r for restoring, c for cloning. A
- * pod is its node, then t for terminating, w for its own toleration, v for tied, n for no
- * controller. */
+/* A word for each: a name, then d for not ready, x for deleted, r for restoring, c for cloning, u
+ * for unclaimed. A pod is its node, then t for terminating, w for its own toleration, v for tied, n
+ * for no controller. */
 struct world {
     const char *status, *spec, *nodes, *pods;
     int64_t after_s;
@@ -68,6 +68,7 @@ static struct outcome look(const struct world *w)
         n->ready = n->exists && !has_flag(w->nodes, n->name[0], 'd');
     }
     f.restoring = has_flag(w->nodes, 'a', 'r');
+    f.has_claim = !has_flag(w->nodes, 'a', 'u');
     f.cloning = has_flag(w->nodes, 'a', 'c');
     for (struct str word, rest = str_of(w->pods ? w->pods : "");
          rest.n && str_split(&rest, ' ', &word);) {
@@ -321,6 +322,12 @@ static void the_status_names_the_cause_and_the_remedy(void **state)
          "Waiting",
          "b is outdated. Start node a. If its copy is lost for good, `keelson volume promote data "
          "-n x --node b`"},
+        {.w = {.status = SOLE(REPORT("b", "Waiting", "")), .nodes = "adu"},
+         "Waiting",
+         "`keelson volume promote pv/v --node b`"},
+        {.w = {.status = EPOCH("a", "true", SILENT("a"), SILENT("b")), .nodes = "adu bd"},
+         "Waiting",
+         "No claim uses this volume. If both copies are lost, delete any PersistentVolume v,"},
         {.w = {.status = EPOCH("a", "true", A_SERVES, REPORT("b", "Waiting", "")), .nodes = "ax"},
          "Waiting",
          "Node a was deleted. Node b alone cannot prove"},
