@@ -75,12 +75,12 @@ static void check_stopped(const struct json *deleted)
                 sim_fail("%s is deleted while it runs", name_of(deleted));
 }
 
-static const struct json *list_at(const char *path, const struct json *object)
+static const struct json *list_at(const char *path, int64_t revision)
 {
     const struct json *items;
-    UNTIL(owner_list(sim_text("%s?resourceVersionMatch=Exact&resourceVersion=%lld", path,
-                              (long long)revision_of(object)),
-                     &items));
+    UNTIL(owner_list(
+        sim_text("%s?resourceVersionMatch=Exact&resourceVersion=%lld", path, (long long)revision),
+        &items));
     return items;
 }
 
@@ -93,18 +93,36 @@ static bool has_agent(const struct json *node, const struct json *pods)
     return false;
 }
 
-/* As upstream, a DaemonSet does not count a node that has no pod and takes none. The watch of the
- * nodes may be behind that of the pods, so this reads them at the pod's revision. */
-static void check_agent_is_excused(void *pod)
+static bool is_of_unready_node(const struct json *taint)
 {
-    const struct json *nodes = list_at("/api/v1/nodes", pod), *pods = list_at("/api/v1/pods", pod);
+    const char *key = json_path_cstr(taint, "key");
+    return cstr_eq(key, "node.kubernetes.io/not-ready") ||
+           cstr_eq(key, "node.kubernetes.io/unreachable");
+}
+
+static bool has_uncounted_node(int64_t revision, const struct json *pods)
+{
+    const struct json *nodes = list_at("/api/v1/nodes", revision);
     JSON_EACH (node, nodes)
         JSON_EACH (taint, json_path(node, "spec.taints"))
-            if (cstr_eq(json_path_cstr(taint, "key"), "node.kubernetes.io/not-ready") &&
-                !has_agent(node, pods)) {
-                sim_trace("%s is not ready, so agent does not count it", name_of(node));
-                return;
+            if (is_of_unready_node(taint) && !has_agent(node, pods)) {
+                sim_trace("%s is not ready at revision %lld, so agent does not count it",
+                          name_of(node), (long long)revision);
+                return true;
             }
+    return false;
+}
+
+/* As upstream, a DaemonSet does not count a node that has no pod and takes none. The watch of the
+ * nodes may be behind that of the pods, so this reads them at the pod's revision, and at those that
+ * may have been committed while the controller's request was on its way. */
+static void check_agent_is_excused(void *pod)
+{
+    enum { REVISIONS_IN_FLIGHT = 16 };
+    const struct json *pods = list_at("/api/v1/pods", revision_of(pod));
+    for (int back = 0; back <= REVISIONS_IN_FLIGHT; back++)
+        if (has_uncounted_node(revision_of(pod) - back, pods))
+            return;
     sim_fail("%s is removed while another pod of agent is unavailable", name_of(pod));
 }
 
@@ -184,7 +202,7 @@ static void check_pod(const struct json *old, const struct json *new)
 /* A task, because watches of different kinds have no common order. */
 static void check_cidr(void *ctx)
 {
-    const struct json *node = ctx, *pods = list_at("/api/v1/pods", node);
+    const struct json *node = ctx, *pods = list_at("/api/v1/pods", revision_of(node));
     const char *text = json_path_cstr(node, "spec.podCIDR");
     struct net_prefix cidr;
     struct net_addr ip;
