@@ -77,7 +77,7 @@ SCALARS = {
     r".*\.valueExpression": "'<i>'", r".*\.status": "True", r".*\.operator": "In", r".*\.effect": "NoSchedule", r".*\.protocol": "TCP",
     r".*\.operations": "CREATE", r".*\.accessModes": "ReadWriteOnce", r".*\.apiVersion": "v1", r".*\.iqn": "iqn.2026-01.com.example:n",
     r".*\.fieldPath": "metadata.name", r"ResourceFieldSelector\.resource": "limits.cpu", r".*\.jsonPath": ".spec.n<i>",
-    r"ResourcePolicyRule\.verbs|NonResourcePolicyRule\.verbs": "get", r".*\.policyTypes": "Egress", r".*\.usages": "any",
+    r"ResourcePolicyRule\.verbs|NonResourcePolicyRule\.verbs": "get", r".*\.policyTypes": "Egress", r".*\.usages": "any", r".*Window\.days": "Sat",
     r"cors\.allowOrigins": "https://n<i>",
     r".*\.storedVersions": "v1", r"Device\w+\.requests?": "r", r"KeyRotationSpec\.keys": "Store",
     r".*\.allocatedResourceStatuses": "NodeResizePending", r".*\.scopes": "NotTerminating", r".*\.volumeLifecycleModes": "Persistent",

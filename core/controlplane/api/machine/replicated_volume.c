@@ -23,9 +23,16 @@ static bool becomes_new(const struct write *w)
            !json_path_bool(w->old, "spec.new", false);
 }
 
+static bool has_two_copies(const struct write *w)
+{
+    return json_count(json_path(w->object, "spec.copies")) == 2;
+}
+
 /* A node finds its records by these labels, so they always follow the spec. */
 static void set_labels(struct write *w)
 {
+    if (!has_two_copies(w)) /* it is refused */
+        return;
     struct json *labels =
         json_object_at(w->a, json_object_at(w->a, w->object, "metadata"), "labels");
     for (struct json *label = json_first(labels), *next; label; label = next) {
@@ -64,7 +71,8 @@ static void prepare_update(struct write *w)
     set_labels(w);
     if (becomes_new(w)) /* both copies are lost, and it begins again for a restore or clone */
         json_set(w->a, w->object, "status", json_new(w->a, JSON_OBJECT));
-    if (!cstr_eq(w->r->user.name, USER_NODE_RENAME) || !json_get(w->object, "status"))
+    if (!cstr_eq(w->r->user.name, USER_NODE_RENAME) || !json_get(w->object, "status") ||
+        !has_two_copies(w))
         return;
     for (const struct json *c = json_first(json_path(w->object, "spec.copies")); c; c = c->next)
         if (!replicated_copy(w->old, json_path_str(c, "node")) &&
