@@ -22,6 +22,7 @@ ZONE, HOSTNAME = "topology.kubernetes.io/zone", "kubernetes.io/hostname"
 BOUND, RUNNING = "spec.nodeName!=", "status.phase=Running"
 PODS_A_NAMESPACE, CHURN_A_SECOND, CHURN_CLIENTS, SAMPLE_SECONDS = 1000, 100, 20, 10
 QUIET_CORES = 0.5
+PODS_AFTER_FAILOVER = 100  # on as many nodes, each of which reconnects at its own time
 OURS = {"matchLabels": {"app": "bench"}}
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 HELD, PREEMPTION, UNSCHEDULABLE = "basic, kubelets held", "preemption", "among as many that fit nowhere"
@@ -190,7 +191,9 @@ def leader(c: Cluster) -> Row:
             os.kill(pid, signal.SIGKILL)
     began = time.monotonic()
     c.wait("a new pod", lambda: c.ask("POST", path, pod("after"))[0] in (201, 409))
-    marks = {"a pod is made": time.monotonic(), "bound": bound.reach(1), "Running": running.reach(1)}
+    marks = {"a pod is made": time.monotonic(), "bound": bound.reach(1)}
+    c.create(path, (pod(f"after-{i}") for i in range(1, PODS_AFTER_FAILOVER)))
+    marks[f"{PODS_AFTER_FAILOVER} are Running"] = running.reach(PODS_AFTER_FAILOVER)
     return "the leader of three is killed at that size", ", ".join(f"{what} after {at - began:.1f} s" for what, at in marks.items())
 
 

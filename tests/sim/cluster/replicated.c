@@ -56,10 +56,13 @@ static bool observe_record(void *ctx, const char *type, const struct json *recor
     const struct json *spec = json_get(record, "spec"), *status = json_get(record, "status");
     const char *copies = "";
     (void)ctx;
-    if (strstr(json_path_cstr(status, "message"), "No claim uses this volume"))
+    const char *message = json_path_cstr(status, "message");
+    bool has_no_copy = true;
+    JSON_EACH (copy, json_get(spec, "copies"))
+        has_no_copy &= replicated_is_absent(replicated_report(record, json_path_str(copy, "node")));
+    if (has_no_copy && (strstr(message, "No claim uses") || strstr(message, "set spec.deletion")))
         abandoned = sim_text("%s", name_of(record));
-    if (!replicas_volume(name_of(record)) &&
-        strstr(json_path_cstr(status, "message"), "delete the claim"))
+    if (has_no_copy && !replicas_volume(name_of(record)) && strstr(message, "delete the claim"))
         never_created = sim_text("%s", name_of(record));
     JSON_EACH (copy, sim.trace ? json_get(spec, "copies") : NULL) {
         const struct json *report = replicated_report(record, json_path_str(copy, "node"));
@@ -199,7 +202,7 @@ static void erase_abandoned(void)
         sim_trace("%s", owner_patch(sim_text(REPLICATED_VOLUMES_PATH "/%s", abandoned),
                                     "{\"spec\":{\"deletion\":\"Erase\"}}")
                             ?: "the abandoned volume is erased");
-    abandoned = NULL; /* the watch reports it again if it stays */
+    abandoned = NULL; /* the next watch reports it again if it stays */
 }
 
 static void tend_all(void *ctx)

@@ -221,7 +221,9 @@ static bool starts_over(const struct step *s)
 {
     const bool is_lost = has_lost_copy(s->first) && has_lost_copy(s->second) &&
                          (s->first->exists || s->second->exists);
-    const bool will_be_filled = s->f->restoring || s->f->cloning;
+    /* Nobody has asked for a clone to begin again, and its source may be on either node. */
+    const bool will_be_filled =
+        s->f->restoring || (s->f->cloning && s->first->exists && s->second->exists);
     return has_lasted(s, REPLICA_TIMER_LOST, is_lost && will_be_filled && !is_new(s),
                       REPLICA_FIRST_REPORT_MS);
 }

@@ -66,6 +66,8 @@ static void say_unconnected(struct writer *w)
 static void say_promote(struct writer *w, const char *condition, const struct replica_node *n)
 {
     const struct json *record = w->f->record;
+    if (!w->f->has_volume) /* the command finds the record through it */
+        return;
     if (w->f->has_claim)
         say(w, "%s `keelson volume promote %s -n %s", condition,
             json_path_cstr(record, "spec.claim.name"),
@@ -107,16 +109,17 @@ static void describe_lacking(struct writer *w)
     for (const struct replica_node *n = w->first; n <= w->second; n++)
         if (!say_trouble(w, n) && replicated_is_absent(n->entry))
             say(w, "Node %s has no usable copy.", n->name);
-    if (first_lacks && second_lacks && !w->f->has_claim) {
-        say(w,
-            "Start or repair them. No claim uses this volume. If both copies are lost, delete any "
-            "PersistentVolume %s, and set spec.deletion of that ReplicatedVolume to Erase.",
-            json_path_cstr(w->f->record, "metadata.name"));
-    } else if (first_lacks && second_lacks) {
-        say(w,
-            "Start or repair them. If both copies are lost, delete the Node of one that will not "
-            "return, and run `keelson volume restore`. Without a backup, delete the claim, and "
-            "create it again.");
+    if (first_lacks && second_lacks) {
+        say(w, "Start or repair them.");
+        if (w->f->has_claim)
+            say(w, "If both copies are lost, delete the Node of one that will not return, and run "
+                   "`keelson volume restore`. If they are lost and there is no backup, delete the "
+                   "claim and its pods, and create it again.");
+        else if (w->f->has_volume)
+            say(w,
+                "No claim uses this volume. If both copies are lost, delete the PersistentVolume "
+                "%s.",
+                json_path_cstr(w->f->record, "metadata.name"));
     } else if (first_lacks || second_lacks) {
         if (first_lacks && w->f->has_primary && !other->is_current)
             say(w, "The copy on node %s is outdated.", other->name);
