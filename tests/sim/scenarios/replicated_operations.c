@@ -16,26 +16,6 @@
 #define PASSPHRASE  "backup: {passphrase: correct horse battery}\n"
 #define GIB         (1LL << 30)
 
-static const char *file_of(const struct app *app, const char *name)
-{
-    return sim_text(
-        "%s/%s", replicated_path(&sim.arena, str_of(app->volume->name), STR(DATA_DIR "/volumes")),
-        name);
-}
-
-static const char *has_file(const struct app *app, const char *name, const char *content)
-{
-    return equals(world_read(app->volume->writer, file_of(app, name)).p ?: "", content);
-}
-
-static const char *has_no_copy(const struct machine *m, const char *name)
-{
-    for (const char *const *entry = world_list(m->id, DATA_DIR "/volumes"); *entry; entry++)
-        if (strstr(*entry, name))
-            return sim_text("%s has %s", m->name, *entry);
-    return unless(!replicas_are_used(m->id), "%s has a device", m->name);
-}
-
 static void scale(const struct app *app, int replicas)
 {
     EXPECT(owner_patch(app_path(app),
@@ -329,7 +309,7 @@ static const char *back_up_and_stop(struct app *app)
     static const char backup[] = MACHINE_API "/backups/volumes";
     restic_configure(&(struct restic_options){.max_delay_ms = 1000});
     app_start(app);
-    const char *rows = world_read(WORKER->id, file_of(app, "rows")).p;
+    const char *rows = world_read(WORKER->id, app_file(app, "rows")).p;
     EXPECT(owner_apply(backup,
                        "{apiVersion: " MACHINE_VERSION ", kind: Backup, metadata: {name: volumes},"
                        " spec: {plain: true, volumes: {namespaces: [default], path: /backups}}}"));
@@ -357,7 +337,7 @@ static void restore_grows(void)
     restore_volume(45);
     EXPECT(equals_number(replicas_mounted_bytes(app.volume->name),
                          replicated_device_bytes(GIB + GIB / 2)));
-    EXPECT(has_file(&app, "rows", rows));
+    EXPECT(app_has_file(&app, "rows", rows));
     scale(&app, 1);
     app_expect_recovery(&app);
 }
@@ -387,7 +367,7 @@ static void both_copies_lost(void)
     WITHIN(90, matches(field(app.record, "status.message"), "restore"));
     THROUGHOUT(200, app_has_phase(&app, REPLICATED_WAITING));
     restore_volume(90);
-    EXPECT(has_file(&app, "rows", rows));
+    EXPECT(app_has_file(&app, "rows", rows));
     scale(&app, 1);
     app_expect_recovery(&app);
 }
@@ -409,7 +389,7 @@ static void restore_given_up(void)
     EXPECT(matches(events_of("db-0"), "FailedMount"));
     restore_volume(90);
     app_expect_recovery(&app);
-    EXPECT(matches(world_read(app.volume->writer, file_of(&app, "rows")).p, rows));
+    EXPECT(matches(world_read(app.volume->writer, app_file(&app, "rows")).p, rows));
 }
 
 #define CLONE_OF_LOCAL "dataSource: {kind: PersistentVolumeClaim, name: local}"
@@ -434,7 +414,7 @@ static void convert(void)
     app_start(&app);
     machine_power_off(WORKER);
     WITHIN(60, app_writes_on(&app, NODE2));
-    EXPECT(has_file(&app, "table", "old"));
+    EXPECT(app_has_file(&app, "table", "old"));
 }
 
 /* The clone is placed on the primary, which has just died. */
@@ -450,128 +430,6 @@ static void source_moves(void)
                     " dataSource: {kind: PersistentVolumeClaim, name: data-db-0}}}"));
     WITHIN(60, app_writes_on(&app, app.secondary));
     WITHIN(10, matches(events_of("clone"), "has moved from node node4.*create it again"));
-}
-
-static const char *is_gone(const struct app *app)
-{
-    return owner_is_gone(sim_text("/api/v1/persistentvolumes/%s", app->volume->name));
-}
-
-static void delete_app(struct app *app)
-{
-    world_write(app->volume->writer, file_of(app, "table"), STR("old"));
-    app->volume->deletable = true;
-    EXPECT(owner_delete(app_path(app)) ?: owner_delete(app_claim_path(app)));
-}
-
-static void undelete(void)
-{
-    struct app app = {.primary = WORKER, .secondary = follower(NULL)};
-    app_start(&app);
-    const char *name = app.volume->name;
-    delete_app(&app);
-    WITHIN(20, is_gone(&app) ?: has_no_copy(app.secondary, name));
-    EXPECT(unless(replicas_is_kept(name), "no copy is kept"));
-    task_sleep((int64_t)sim_below(120 * SECOND));
-    EXPECT(owner_run("volume undelete data-db-0"));
-    app.volume->deletable = false;
-    app.claim_spec = sim_text("volumeName: %s", name);
-    app_create(&app);
-    WITHIN(20, app_writes_on(&app, WORKER));
-    EXPECT(has_file(&app, "table", "old"));
-    app_expect_recovery(&app);
-}
-
-static const char *are_both_kept(const struct app *app, bool wanted)
-{
-    const char *output = "";
-    int count = 0;
-    const char *reason = owner_run_at(owner_server(), "volume list", &output);
-    for (const char *at = output; (at = strstr(at, app->volume->name)); at++)
-        count++;
-    return reason ?: unless(count == 2 * wanted, output);
-}
-
-/* It is deleted while both nodes are off, so neither has evidence. */
-static void keep_both_copies(struct app *app)
-{
-    app_start(app);
-    world_write(app->volume->writer, file_of(app, "table"), STR("old"));
-    task_sleep(2 * SECOND);
-    machine_power_off(app->primary);
-    machine_power_off(app->secondary);
-    app->volume->deletable = true;
-    UNTIL(owner_delete(app_path(app)) ?: owner_delete(app_claim_path(app)));
-    EXPECT(owner_failure(
-        "the pod", owner_request("DELETE", CORE_API "/pods/db-0", "{\"gracePeriodSeconds\":0}")));
-    WITHIN(60, app_has_phase(app, REPLICATED_DELETED));
-    machine_power_on(app->primary);
-    machine_power_on(app->secondary);
-    WITHIN(90, is_gone(app) ?: are_both_kept(app, true));
-}
-
-static void undelete_both_copies(void)
-{
-    struct app app = {.primary = WORKER, .secondary = follower(NULL)};
-    keep_both_copies(&app);
-    EXPECT(owner_run("volume undelete data-db-0"));
-    app.volume->deletable = false;
-    app.claim_spec = sim_text("volumeName: %s", app.volume->name);
-    app_create(&app);
-    app_expect_recovery(&app);
-    EXPECT(has_file(&app, "table", "old"));
-}
-
-/* The power has failed between the rename of the copy and the write of its record. */
-static void undelete_without_record(void)
-{
-    struct app app = {.primary = WORKER, .secondary = follower(NULL)};
-    app_start(&app);
-    const char *name = app.volume->name;
-    delete_app(&app);
-    WITHIN(20, is_gone(&app) ?: has_no_copy(app.secondary, name));
-    machine_power_off(WORKER);
-    world_remove(WORKER->id, sim_text(DATA_DIR "/volumes/%s" DELETED_VOLUME_RECORD_SUFFIX, name));
-    machine_power_on(WORKER);
-    task_sleep(60 * SECOND);
-    EXPECT(owner_run("volume undelete data-db-0"));
-    app.volume->deletable = false;
-    WITHIN(60, app_is_healthy(&app));
-    EXPECT(has_file(&app, "table", "old"));
-}
-
-static void purge_both_copies(void)
-{
-    struct app app = {.primary = WORKER, .secondary = follower(NULL)};
-    keep_both_copies(&app);
-    EXPECT(owner_run("volume purge data-db-0 --yes"));
-    WITHIN(90, are_both_kept(&app, false) ?: owner_is_gone(app.record));
-    EXPECT(unless(!replicas_is_kept(app.volume->name), "a copy is still kept"));
-}
-
-static void deletion_leaves_nothing(void)
-{
-    struct app app = {.primary = WORKER, .secondary = follower(NULL)};
-    app_start(&app);
-    const bool is_off = sim_chance(2);
-    if (is_off)
-        machine_power_off(app.secondary);
-    delete_app(&app);
-    if (is_off) {
-        task_sleep(90 * SECOND);
-        machine_power_on(app.secondary);
-    }
-    WITHIN(60, is_gone(&app) ?: has_no_copy(app.secondary, app.volume->name));
-    world_skip(25LL * 3600 * SECOND);
-    task_sleep(60 * SECOND);
-    EACH_NODE (m)
-        WITHIN(90,
-               has_no_copy(m, app.volume->name)
-                   ?: lacks(field(machine_node_path(m), "metadata"), REPLICATED_NODE_HAS_COPIES));
-    WITHIN(90, owner_is_gone(app.record)
-                   ?: owner_is_gone(sim_text("/api/v1/namespaces/" REPLICATED_SECRET_NAMESPACE
-                                             "/secrets/" REPLICATED_SECRET_PREFIX "%s",
-                                             app.volume->name)));
 }
 
 /* ---- a record that is older than a failover ---- */
@@ -675,7 +533,7 @@ static void restore_brings_data_back(void)
     machine_power_on(WORKER);
     WITHIN(200, matches(field(RESTORE, "status"), "Succeeded"));
     EXPECT(equals(field(app.record, "status.primary"), WORKER->name)); /* it has made the backup */
-    EXPECT(has_file(&app, "rows", rows));
+    EXPECT(app_has_file(&app, "rows", rows));
     scale(&app, 1);
     WITHIN(90, app_is_healthy(&app) ?: unless(app_is_paused(&app), "it does not write"));
 }
@@ -704,7 +562,7 @@ static void restore_during_clone(void)
     restore_during_creation(&app);
     WITHIN(120, equals(field(app_claim_path(&app), "status.phase"), "Bound"));
     app_await(&app);
-    EXPECT(has_file(&app, "table", "old"));
+    EXPECT(app_has_file(&app, "table", "old"));
 }
 
 /* The record cannot tell whether the volume has had data since the backup. */
@@ -788,11 +646,6 @@ const struct scenario replicated_operation_scenarios[] = {
     {"replicated/restore-given-up", FOUR_NODES, restore_given_up},
     {"replicated/convert", FOUR_NODES, convert},
     {"replicated/source-moves", FOUR_NODES, source_moves},
-    {"replicated/undelete", FOUR_NODES, undelete},
-    {"replicated/undelete-both-copies", FOUR_NODES, undelete_both_copies},
-    {"replicated/undelete-without-record", FOUR_NODES, undelete_without_record},
-    {"replicated/purge-both-copies", FOUR_NODES, purge_both_copies},
-    {"replicated/deletion", FOUR_NODES, deletion_leaves_nothing},
     {"replicated/restore-in-place", FOUR_NODES, restore_in_place},
     {"replicated/restore-changes-nothing", FOUR_NODES, restore_changes_nothing},
     {"replicated/restore-from-backup", FOUR_NODES, restore_from_backup},

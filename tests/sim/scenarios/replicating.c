@@ -137,6 +137,26 @@ void app_expect_recovery(const struct app *app)
     WITHIN(120, machines_converged() ?: pods_converged() ?: owner_run("health"));
 }
 
+const char *app_file(const struct app *app, const char *name)
+{
+    return sim_text(
+        "%s/%s", replicated_path(&sim.arena, str_of(app->volume->name), STR(DATA_DIR "/volumes")),
+        name);
+}
+
+const char *app_has_file(const struct app *app, const char *name, const char *content)
+{
+    return equals(world_read(app->volume->writer, app_file(app, name)).p ?: "", content);
+}
+
+const char *has_no_copy(const struct machine *m, const char *name)
+{
+    for (const char *const *entry = world_list(m->id, DATA_DIR "/volumes"); *entry; entry++)
+        if (strstr(*entry, name))
+            return sim_text("%s has %s", m->name, *entry);
+    return unless(!replicas_are_used(m->id), "%s has a device", m->name);
+}
+
 struct machine *follower(const struct machine *except)
 {
     const struct machine *leader = current_leader();

@@ -38,6 +38,10 @@ const char *app_paused_for(const struct app *app, int min_s, int max_s); /* at m
 /* Waits until the volume and the cluster are healthy, and the pod writes. */
 void app_expect_recovery(const struct app *app);
 
+const char *app_file(const struct app *app, const char *name); /* its path on the primary */
+const char *app_has_file(const struct app *app, const char *name, const char *content);
+const char *has_no_copy(const struct machine *m, const char *name); /* nor any device */
+
 struct machine *follower(const struct machine *except); /* a member that is not the leader */
 void cordon(const struct machine *m, bool on);
 void cut_between(const struct machine *a, const struct machine *b, bool cut);

@@ -34,5 +34,6 @@ extern const struct scenario upgrade_scenarios[], upgrade_drain_scenarios[];
 extern const struct scenario upgrade_from_git_scenarios[];
 extern const struct scenario kernel_argument_scenarios[], power_scenarios[];
 extern const struct scenario replicated_failure_scenarios[], replicated_operation_scenarios[];
+extern const struct scenario replicated_deletion_scenarios[];
 
 #endif

@@ -44,6 +44,7 @@ static const struct scenario *const tables[] = {
     node_failure_scenarios,
     replicated_failure_scenarios,
     replicated_operation_scenarios,
+    replicated_deletion_scenarios,
 };
 
 #define EACH_SCENARIO(s)                                   \
