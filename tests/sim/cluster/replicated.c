@@ -57,12 +57,12 @@ static bool observe_record(void *ctx, const char *type, const struct json *recor
     const char *copies = "";
     (void)ctx;
     const char *message = json_path_cstr(status, "message");
-    bool has_no_copy = true;
+    bool both_absent = true;
     JSON_EACH (copy, json_get(spec, "copies"))
-        has_no_copy &= replicated_is_absent(replicated_report(record, json_path_str(copy, "node")));
-    if (has_no_copy && (strstr(message, "No claim uses") || strstr(message, "set spec.deletion")))
+        both_absent &= replicated_is_absent(replicated_report(record, json_path_str(copy, "node")));
+    if (both_absent && (strstr(message, "No claim uses") || strstr(message, "set spec.deletion")))
         abandoned = sim_text("%s", name_of(record));
-    if (has_no_copy && !replicas_volume(name_of(record)) && strstr(message, "delete the claim"))
+    if (both_absent && !replicas_volume(name_of(record)) && strstr(message, "delete the claim"))
         never_created = sim_text("%s", name_of(record));
     JSON_EACH (copy, sim.trace ? json_get(spec, "copies") : NULL) {
         const struct json *report = replicated_report(record, json_path_str(copy, "node"));

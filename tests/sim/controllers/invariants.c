@@ -93,7 +93,7 @@ static bool has_agent(const struct json *node, const struct json *pods)
     return false;
 }
 
-static bool is_of_unready_node(const struct json *taint)
+static bool is_readiness_taint(const struct json *taint)
 {
     const char *key = json_path_cstr(taint, "key");
     return cstr_eq(key, "node.kubernetes.io/not-ready") ||
@@ -105,7 +105,7 @@ static bool has_uncounted_node(int64_t revision, const struct json *pods)
     const struct json *nodes = list_at("/api/v1/nodes", revision);
     JSON_EACH (node, nodes)
         JSON_EACH (taint, json_path(node, "spec.taints"))
-            if (is_of_unready_node(taint) && !has_agent(node, pods)) {
+            if (is_readiness_taint(taint) && !has_agent(node, pods)) {
                 sim_trace("%s is not ready at revision %lld, so agent does not count it",
                           name_of(node), (long long)revision);
                 return true;

@@ -22,8 +22,8 @@
 #define NEW          ",'new':true"
 
 /* A word for each: a name, then d for not ready, x for deleted, r for restoring, c for cloning, u
- * for unclaimed. A pod is its node, then t for terminating, w for its own toleration, v for tied, n
- * for no controller. */
+ * for unclaimed, p for no PersistentVolume. A pod is its node, then t for terminating, w for its
+ * own toleration, v for tied, n for no controller. */
 struct world {
     const char *status, *spec, *nodes, *pods;
     int64_t after_s;
@@ -51,7 +51,7 @@ static bool has_flag(const char *words, char name, char flag)
 static struct outcome look(const struct world *w)
 {
     struct replica_pod pods[3];
-    struct replica_facts f = {.pods = pods, .has_volume = true, .now_ms = now_ms};
+    struct replica_facts f = {.pods = pods, .now_ms = now_ms};
     struct json *record;
     char *text =
         arena_printf(&arena,
@@ -68,6 +68,7 @@ static struct outcome look(const struct world *w)
         n->ready = n->exists && !has_flag(w->nodes, n->name[0], 'd');
     }
     f.restoring = has_flag(w->nodes, 'a', 'r');
+    f.has_volume = !has_flag(w->nodes, 'a', 'p');
     f.has_claim = !has_flag(w->nodes, 'a', 'u');
     f.cloning = has_flag(w->nodes, 'a', 'c');
     for (struct str word, rest = str_of(w->pods ? w->pods : "");
@@ -361,6 +362,15 @@ static void the_status_names_the_cause_and_the_remedy(void **state)
     }
 }
 
+static void no_promotion_is_offered_without_a_persistent_volume(void **state)
+{
+    const struct world w = {.status = SOLE(REPORT("b", "Waiting", "")), .nodes = "adup"};
+    const char *message = begin(&w).status.message;
+    (void)state;
+    if (!strstr(message, "Start node a.") || strstr(message, "promote"))
+        fail_msg("%s", message);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -371,6 +381,7 @@ int main(void)
         cmocka_unit_test(a_primary_that_has_responded_to_a_takeover_is_left_alone),
         cmocka_unit_test(the_pair_changes_only_while_no_current_copy_is_dropped),
         cmocka_unit_test(the_status_names_the_cause_and_the_remedy),
+        cmocka_unit_test(no_promotion_is_offered_without_a_persistent_volume),
     };
     arena_init(&arena, 1 << 24);
     const int failed = cmocka_run_group_tests(tests, NULL, NULL);
