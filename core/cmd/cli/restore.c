@@ -74,6 +74,9 @@ static int verify(struct restore *r, struct err *err)
         (rc = input_read_passphrase(&r->arena, r->passphrase_file, &passphrase, err)) < 0)
         return rc;
     rc = backup_read(&r->source, passphrase, NULL, &r->info, err);
+    if (rc == -E_UNAUTHORIZED && r->passphrase_file)
+        return err_wrap(err, rc, "the passphrase in %s does not open this backup",
+                        r->passphrase_file);
     if (rc == -E_UNAUTHORIZED)
         return err_wrap(err, rc,
                         "the node's keelson.yaml (see --config%s) needs the backup's passphrase",

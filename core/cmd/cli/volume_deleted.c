@@ -10,7 +10,7 @@
 #include "lib/codec/json_format.h"
 #include "lib/port/deleted_volume.h"
 
-enum { BIND_TIMEOUT_MS = 2 * 60 * 1000 };
+enum { TIMEOUT_MS = 2 * 60 * 1000 };
 
 struct deleted {
     const char *word, *ns; /* as the user gave them */
@@ -44,11 +44,69 @@ static int rank(const struct json *node, const struct json *record)
     return 2 * (json_get(record, "storageClassName") != NULL) + condition_is_true(node, "Ready");
 }
 
+/* The PersistentVolumes of one claim name that a node will keep once they are deleted. */
+struct deletions {
+    struct session *session;
+    const char *ns, *claim_name;
+    const struct json *claim; /* NULL: it does not exist */
+    bool pending;
+};
+
+static void note_deletion(void *ctx, const struct json *volume)
+{
+    struct deletions *x = ctx;
+    const struct json *ref = json_path(volume, "spec.claimRef");
+    const struct str uid = json_path_str(ref, "uid"); /* none until an undelete has bound it */
+    if (x->pending || !uid.n || !storage_keeps_deleted(volume) ||
+        !str_is(json_path_str(volume, "spec.persistentVolumeReclaimPolicy"), "Delete") ||
+        !str_is(json_path_str(ref, "namespace"), x->ns) ||
+        !str_is(json_path_str(ref, "name"), x->claim_name))
+        return;
+    const bool has_claim = str_eq(uid, json_path_str(x->claim, "metadata.uid"));
+    x->pending = !has_claim || json_path(x->claim, "metadata.deletionTimestamp");
+    if (!has_claim)
+        progress_update(&x->session->progress,
+                        "waiting for node %s to set aside %s, which was just deleted; for an older "
+                        "volume, give pv/NAME",
+                        storage_node_of_volume(volume), json_path_cstr(volume, "metadata.name"));
+    else if (x->pending)
+        progress_update(&x->session->progress,
+                        "waiting for the claim %s to be deleted; its data is intact, but its pods "
+                        "must stop first",
+                        x->claim_name);
+}
+
+static int check_deletions(struct session *s, void *ctx, struct err *err)
+{
+    const struct deleted *d = ctx;
+    struct deletions x = {s, session_namespace(s, d->ns), .claim_name = d->word};
+    struct json *claim = NULL;
+    const char *claims = session_path(s, "/api/v1/namespaces/", x.ns, "/persistentvolumeclaims/");
+    int rc = session_get(s, session_path(s, claims, d->word, ""), &claim, err);
+    x.claim = rc == 0 ? claim : NULL;
+    if (rc == 0 || rc == -E_NOT_FOUND)
+        rc = session_each(s, "/api/v1/persistentvolumes", true, note_deletion, &x, err);
+    return rc < 0 ? rc : !x.pending;
+}
+
+/* A node lists a volume before its PersistentVolume goes, but seconds after its claim has. Until
+ * then, the claim's name would match only an older volume, which may be the one with the data. */
+static int wait_for_deletions(struct session *s, struct deleted *d, struct err *err)
+{
+    const int rc = str_starts(str_of(d->word), STR("pv/")) ? 1 : check_deletions(s, d, err);
+    if (rc == -E_FORBIDDEN)
+        terminal_line(stderr, "Note: a volume that is still being deleted is not seen: %s",
+                      err->text);
+    if (rc == 0)
+        return session_wait(s, TIMEOUT_MS, check_deletions, d, err);
+    return rc < 0 && rc != -E_FORBIDDEN ? rc : 0;
+}
+
 static int find(struct session *s, struct deleted *d, struct err *err)
 {
     const char *found = "";
     unsigned count = 0;
-    int rc = session_open(s, err);
+    int rc = session_open(s, err) ?: wait_for_deletions(s, d, err);
     if (rc < 0 || (rc = session_get_nodes(s, &d->nodes, err)) < 0)
         return rc;
     for (const struct json *node = json_first(d->nodes); node; node = node->next)
@@ -93,6 +151,15 @@ void volume_mention_deleted(struct session *s, const char *ns, const char *claim
                               json_path_cstr(node, "metadata.name"), ns, claim, claim, ns);
                 return;
             }
+}
+
+/* For a failed request to the volume's node. */
+static int name_stopped_node(const struct deleted *d, int rc, struct err *err)
+{
+    return session_is_transient(rc) && !condition_is_true(d->node, "Ready")
+               ? err_wrap(err, rc, "node %s is not Ready; start it, and run this again",
+                          d->node_name)
+               : rc;
 }
 
 /* ---- undelete ---- */
@@ -142,8 +209,10 @@ static int add_metadata(struct session *s, const struct deleted *d, struct json 
         return 0;
     }
     if (rc < 0)
-        return err_wrap(err, rc, "reading the claim's labels and annotations from %s",
-                        d->node_name);
+        return name_stopped_node(
+            d,
+            err_wrap(err, rc, "reading the claim's labels and annotations from %s", d->node_name),
+            err);
     const struct json *metadata = json_get(record, "metadata");
     for (size_t i = 0; i < sizeof members / sizeof members[0]; i++)
         if (json_count(json_get(metadata, members[i])))
@@ -176,7 +245,21 @@ static int create_claim(struct session *s, const struct undelete *u, struct err 
         u->claim, u->volume.name, u->size);
     struct json *claim = parse(s->arena, text);
     rc = claim ? add_metadata(s, &u->volume, claim, err) : 0;
-    return rc < 0 ? rc : create(s, u->claims_path, claim, u->volume.record, err);
+    if (rc == 0 && (rc = create(s, u->claims_path, claim, u->volume.record, err)) == -E_NOT_FOUND)
+        return err_wrap(err, rc, "create or restore the namespace first");
+    return rc;
+}
+
+/* An earlier run has created the PersistentVolume. */
+static bool is_reserved(struct session *s, const struct undelete *u)
+{
+    struct json *volume;
+    struct err ignored = {0};
+    return session_get(s, session_path(s, "/api/v1/persistentvolumes/", u->volume.name, ""),
+                       &volume, &ignored) == 0 &&
+           !json_path(volume, "metadata.deletionTimestamp") &&
+           str_is(json_path_str(volume, "spec.claimRef.namespace"), u->ns) &&
+           str_is(json_path_str(volume, "spec.claimRef.name"), u->claim);
 }
 
 /* As the provisioner made it, and reserved for the claim. */
@@ -214,7 +297,8 @@ static int create_volume(struct session *s, const struct undelete *u, struct err
          disk = disk->next)
         if (id.n && str_eq(data_disk_id_of_directory(json_path_str(disk, "path")), id))
             json_set_str(a, json_path(volume, "metadata.labels"), STORAGE_DISK_LABEL, disk->key);
-    return create(s, "/api/v1/persistentvolumes", volume, d->record, err);
+    const int rc = create(s, "/api/v1/persistentvolumes", volume, d->record, err);
+    return rc < 0 && s->status == 409 && is_reserved(s, u) ? 0 : rc;
 }
 
 static int check_restored(struct session *s, void *ctx, struct err *err)
@@ -226,7 +310,12 @@ static int check_restored(struct session *s, void *ctx, struct err *err)
     if (rc < 0 ||
         (rc = session_get(s, session_path(s, "/api/v1/nodes/", d->node_name, ""), &node, err)) < 0)
         return rc;
-    if (json_get(storage_deleted_volumes(s->arena, node), d->path))
+    const bool is_kept = json_get(storage_deleted_volumes(s->arena, node), d->path);
+    if (is_kept && !condition_is_true(node, "Ready"))
+        progress_update(&s->progress,
+                        "node %s is not Ready; start it, and it restores the data by itself",
+                        d->node_name);
+    else if (is_kept)
         progress_update(&s->progress, "waiting for node %s to restore the data", d->node_name);
     else if (!str_is(json_path_str(claim, "status.phase"), "Bound"))
         progress_update(&s->progress, "waiting for the claim %s to be bound", u->claim);
@@ -249,7 +338,7 @@ static int undelete(struct session *s, struct undelete *u, struct err *err)
     u->claim_path = session_path(s, session_path(s, u->claims_path, "", "/"), u->claim, "");
     int rc = create_claim(s, u, err);
     if (rc == 0 && (rc = create_volume(s, u, err)) == 0)
-        rc = session_wait(s, BIND_TIMEOUT_MS, check_restored, u, err);
+        rc = session_wait(s, TIMEOUT_MS, check_restored, u, err);
     if (rc < 0)
         return rc;
     progress_clear(&s->progress);
@@ -289,7 +378,7 @@ static int purge_copy(struct session *s, const struct deleted *d, struct err *er
     const int rc = repair_send(s, d->node_name, r, err);
     if (rc == 0)
         terminal_line(stdout, "Purged %s on %s.", d->name, d->node_name);
-    return rc;
+    return name_stopped_node(d, rc, err);
 }
 
 /* The result is all zero if no other node keeps a copy. */
@@ -309,9 +398,14 @@ static int purge(struct session *s, const struct deleted *d, bool yes, struct er
 {
     const struct deleted other = find_other_copy(s, d);
     struct err other_err = {0};
-    int rc = terminal_confirm(yes, NULL, err,
-                              "This removes %s" DELETED_VOLUME_SUFFIX " on node %s%s%s for good.",
-                              d->path, d->node_name, other.record ? ", and its copy on node " : "",
+    const char *origin =
+        json_get(d->record, "claim")
+            ? arena_printf(s->arena, ", the volume of %s/%s that was deleted at %s,",
+                           json_path_cstr(d->record, "namespace"),
+                           json_path_cstr(d->record, "claim"), json_path_cstr(d->record, "deleted"))
+            : NULL;
+    int rc = terminal_confirm(yes, NULL, err, "This removes %s%s from %s%s%s for good.", d->name,
+                              origin ?: "", d->node_name, other.record ? " and " : "",
                               other.record ? other.node_name : "");
     if (rc < 0)
         return rc;

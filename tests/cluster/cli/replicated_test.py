@@ -14,6 +14,7 @@ from replicated_records import RECORDS, record
 
 CLAIM, VOLUME, RECORD = "/api/v1/namespaces/default/persistentvolumeclaims/data", "/api/v1/persistentvolumes/pvc-1", f"{RECORDS}/pvc-1"
 PREFIX, MOUNTED = "machine.keelson.dev/", "/state/replicated/pvc-1/keelson-1/pvc-1"
+VOLUMES = "GET /api/v1/persistentvolumes?*"
 PROMOTE = "volume", "promote", "data", "--node"
 
 
@@ -78,7 +79,7 @@ def node(deleted: Any = None) -> Any:
 
 def a_deleted_volume_comes_back_replicated(api: MockAPI) -> None:
     keeping = node({"/state/volumes/pvc-1": {"namespace": "default", "claim": "data", "capacity": "1Gi", "replicated": True}})
-    api.script({"GET /api/v1/nodes": items(keeping), "GET /api/v1/nodes/b": node(), "POST *": {},
+    api.script({"GET /api/v1/nodes": items(keeping), "GET /api/v1/nodes/b": node(), "POST *": {}, VOLUMES: items(),
                 f"GET {CLAIM}": (failure(404, "not found"), {"status": {"phase": "Bound"}})})
     api.run("volume", "undelete", "data")
     created = api.changes()[1].json
@@ -86,6 +87,20 @@ def a_deleted_volume_comes_back_replicated(api: MockAPI) -> None:
     assert created["metadata"]["annotations"][PREFIX + "replicated"] == created["metadata"]["annotations"][PREFIX + "made"] == "true"
     api.run("volume", "purge", "data", "--yes")
     assert "path=%2Fstate%2Fvolumes%2Fpvc-1" in api.changes()[-1].target
+
+
+def a_node_that_is_off_is_named(api: MockAPI) -> None:
+    keeping = node({"/state/volumes/pvc-1": {"namespace": "default", "claim": "data", "deleted": "2027-01-10T03:00:00Z"}})
+    api.script({"GET /api/v1/nodes": items(keeping), VOLUMES: items(), "POST *": failure(500, "error dialing backend")})
+    assert "pvc-1, the volume of default/data that was deleted at 2027-01-10T03:00:00Z" in api.run("volume", "purge", "data", status=1)
+    assert "node b is not Ready; start it" in api.run("volume", "purge", "data", "--yes", status=1)
+
+
+def a_user_who_may_not_list_volumes_can_purge(api: MockAPI) -> None:
+    keeping = node({"/state/volumes/pvc-1": {"namespace": "default", "claim": "data"}})
+    api.script({"GET /api/v1/nodes": items(keeping), VOLUMES: failure(403, "forbidden"), "POST *": {}})
+    api.run("volume", "purge", "data", "--yes")
+    assert "removefiles" in api.changes()[-1].target
 
 
 def a_copy_belongs_to_its_claim(api: MockAPI) -> None:
@@ -105,4 +120,5 @@ if __name__ == "__main__":
     with tempfile.TemporaryDirectory(prefix="keelson-replicated-") as scratch:
         sys.exit(steps.run([a_promotion_is_refused_unless_it_helps, a_promotion_is_confirmed_and_followed,
                             an_order_that_is_not_followed_is_withdrawn,
-                            a_deleted_volume_comes_back_replicated, a_copy_belongs_to_its_claim], MockAPI(Path(scratch))))
+                            a_deleted_volume_comes_back_replicated, a_node_that_is_off_is_named,
+                            a_user_who_may_not_list_volumes_can_purge, a_copy_belongs_to_its_claim], MockAPI(Path(scratch))))

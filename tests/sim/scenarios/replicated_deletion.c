@@ -102,6 +102,51 @@ static void purge_both_copies(void)
     EXPECT(unless(!replicas_is_kept(app.volume->name), "a copy is still kept"));
 }
 
+/* A claim's name also matches the volume that is being deleted, which no node lists yet. */
+static void purge_spares_an_older_volume(void)
+{
+    struct app older = {.primary = WORKER, .secondary = follower(NULL)}, newer = older;
+    app_start(&older);
+    delete_app(&older);
+    WITHIN(20, is_gone(&older));
+    volumes_give_up_replicated(older.volume->name); /* the pod may start on an empty one */
+    app_start(&newer);
+    delete_app(&newer);
+    const char *reason =
+        owner_run(sim_chance(2) ? "volume purge data-db-0 --yes" : "volume undelete data-db-0");
+    EXPECT(unless(reason && strstr(reason, "2 deleted volumes match"), reason ?: "it chose one"));
+    EXPECT(unless(replicas_is_kept(older.volume->name), "the older volume is lost"));
+}
+
+static void undelete_at_once(void)
+{
+    struct app app = {.primary = WORKER, .secondary = follower(NULL)};
+    app_start(&app);
+    delete_app(&app);
+    EXPECT(owner_run("volume undelete data-db-0"));
+    app.volume->deletable = false;
+    WITHIN(60, app_is_healthy(&app));
+    EXPECT(app_has_file(&app, "table", "old"));
+}
+
+/* The owner ends the first command, and the second finds its objects. */
+static void undelete_while_node_is_off(void)
+{
+    struct app app = {.primary = WORKER, .secondary = follower(NULL)};
+    app_start(&app);
+    delete_app(&app);
+    WITHIN(20, is_gone(&app) ?: has_no_copy(app.secondary, app.volume->name));
+    machine_power_off(WORKER);
+    for (int i = 0; i < 2; i++) {
+        const char *reason = owner_run(sim_text("volume undelete pv/%s", app.volume->name));
+        EXPECT(unless(reason && strstr(reason, "is not Ready"), reason ?: "it succeeded"));
+    }
+    app.volume->deletable = false;
+    machine_power_on(WORKER);
+    WITHIN(120, app_is_healthy(&app));
+    EXPECT(app_has_file(&app, "table", "old"));
+}
+
 static void deletion_leaves_nothing(void)
 {
     struct app app = {.primary = WORKER, .secondary = follower(NULL)};
@@ -131,6 +176,9 @@ const struct scenario replicated_deletion_scenarios[] = {
     {"replicated/undelete", FOUR_NODES, undelete},
     {"replicated/undelete-both-copies", FOUR_NODES, undelete_both_copies},
     {"replicated/undelete-without-record", FOUR_NODES, undelete_without_record},
+    {"replicated/undelete-at-once", FOUR_NODES, undelete_at_once},
+    {"replicated/undelete-node-off", FOUR_NODES, undelete_while_node_is_off},
+    {"replicated/purge-older-volume", FOUR_NODES, purge_spares_an_older_volume},
     {"replicated/purge-both-copies", FOUR_NODES, purge_both_copies},
     {"replicated/deletion", FOUR_NODES, deletion_leaves_nothing},
     {0},
