@@ -15,7 +15,7 @@
  */
 #define NET_OPTIONS                                                                          \
     "--protocol=C --ping-int=2 --ping-timeout=30 --timeout=50 --ko-count=6 --connect-int=2 " \
-    "--socket-check-timeout=2 --cram-hmac-alg=sha256 --after-sb-0pri=disconnect "            \
+    "--socket-check-timeout=%d --cram-hmac-alg=sha256 --after-sb-0pri=disconnect "           \
     "--after-sb-1pri=disconnect --after-sb-2pri=disconnect"
 _Static_assert((2 * 2 + 3) * 1000 < REPLICA_DETECTION_MS, "see NET_OPTIONS");
 
@@ -170,7 +170,8 @@ static int connect_to_peer(const struct replica_job *job)
     return replica_host_run(
         job, NULL, "drbdsetup-84 connect %s ipv%d:%s ipv%d:%s --shared-secret=%s " NET_OPTIONS,
         job->resource, call->address.family, net_addr_format(&call->address, true, own),
-        call->address.family, net_addr_format(&call->peer_address, true, peer), call->secret);
+        call->address.family, net_addr_format(&call->peer_address, true, peer), call->secret,
+        REPLICA_CONNECT_DELAY_MS / 100);
 }
 
 static int disconnect(const struct replica_job *job)

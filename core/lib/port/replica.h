@@ -42,6 +42,9 @@ enum {
     REPLICA_SECRET_DIGITS = 48,
     /* Either side notices within this time that a connection is dead, with or without writes. */
     REPLICA_DETECTION_MS = 8 * 1000,
+    /* No connection is made sooner. A primary's kernel can panic if it reconnects to a peer whose
+     * disk has just failed, so one of the two kubelets must see the failure within this time. */
+    REPLICA_CONNECT_DELAY_MS = 3 * 1000,
 };
 
 enum replica_action {

@@ -1,7 +1,8 @@
 /* When the devices of replicas.h connect, resynchronize, and notice that a connection is dead. */
 #include "tests/sim/cluster/replicas_int.h"
 
-enum { MIN_DETECTION_MS = 3000, MAX_CONNECT_MS = 2000, RESYNC_BYTES_PER_MS = 32 << 10 };
+enum { MIN_DETECTION_MS = 3000, RESYNC_BYTES_PER_MS = 32 << 10 };
+enum { MAX_CONNECT_MS = REPLICA_CONNECT_DELAY_MS + 2000 };
 
 int64_t replica_draw_ns(int64_t min_ms, int64_t max_ms)
 {
@@ -60,7 +61,7 @@ static void try_to_connect(struct replica_copy *c)
     struct replica_copy *other = find_listener(c);
     if (!other)
         c->connect_ns = 0;
-    if (!other || !is_due(&c->connect_ns, 100, MAX_CONNECT_MS))
+    if (!other || !is_due(&c->connect_ns, REPLICA_CONNECT_DELAY_MS, MAX_CONNECT_MS))
         return;
     c->connect_ns = other->connect_ns = 0;
     c->peer = other;

@@ -470,6 +470,33 @@ static void secondary_disk_fails(void)
     EXPECT(app_paused_for(&app, 0, 1));
 }
 
+static struct drbd_status primary_device(const struct app *app)
+{
+    return replicas_status(app->primary->id, app->volume->name);
+}
+
+/* DRBD sometimes ends the connection by itself when a disk fails. If it then reconnects, the
+ * primary sends the refused writes again, although they have completed, and its kernel panics. */
+static void secondary_disk_fails_and_resets(void)
+{
+    struct app app = {.primary = WORKER, .secondary = follower(NULL)};
+    app_start(&app);
+    for (int round = 0; round < 10; round++) {
+        replicas_break_disk(app.secondary->id, true);
+        while (primary_device(&app).peer_disk == DRBD_UP_TO_DATE)
+            task_sleep(10 * MS);
+        cut_between(app.primary, app.secondary, true);
+        task_sleep(100 * MS);
+        cut_between(app.primary, app.secondary, false);
+        task_sleep(100 * MS);
+        for (int i = 0; i < 500; i++, task_sleep(10 * MS))
+            EXPECT(unless(primary_device(&app).link < DRBD_CONNECTED, "it has reconnected"));
+        replicas_break_disk(app.secondary->id, false);
+        app_expect_recovery(&app);
+        task_sleep(10 * SECOND + (int64_t)sim_below(SECOND));
+    }
+}
+
 static void primary_disk_fails(void)
 {
     struct app app = {.primary = WORKER, .secondary = follower(NULL)};
@@ -514,6 +541,7 @@ const struct scenario replicated_failure_scenarios[] = {
     {"replicated/frozen-shutdown", FOUR_NODES, frozen_shutdown},
     {"replicated/frozen-beside-others", FOUR_NODES, frozen_beside_others},
     {"replicated/secondary-disk-fails", FOUR_NODES, secondary_disk_fails},
+    {"replicated/secondary-disk-fails-and-resets", FOUR_NODES, secondary_disk_fails_and_resets},
     {"replicated/primary-disk-fails", FOUR_NODES, primary_disk_fails},
     {0},
 };
