@@ -84,7 +84,8 @@ RUN_BY = {
     "docs/operate/service-account-tokens.md": "tests/cluster/access/signing_keys_test.py",
     "docs/recover/backups.md": GUIDES,
     "docs/recover/backups.md#Take a backup#1": TOUR,
-    **{f"docs/recover/backups.md#{h}": "tests/cluster/store/backup_s3_test.py" for h in ("Upload backups to S3", "Download a backup from S3")},
+    **{f"docs/recover/backups.md#{h}": "tests/cluster/store/backup_s3_test.py"
+       for h in ("Before you begin", "Upload backups to S3", "Download a backup from S3")},
     "docs/recover/deleted.md": "tests/cluster/cli/objects_test.py",
     "docs/recover/deleted.md#Undelete a volume": "tests/cluster/node/volumes_test.py",
     **{f"docs/recover/deleted.md#{h}": VOLUME_BACKUPS for h in ("With its data", "Restore a volume")},

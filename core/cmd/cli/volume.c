@@ -246,7 +246,7 @@ static int import_archive(struct session *s, struct import *i, struct err *err)
                        "with --size",
                        i->words[0], volume.node);
     if (!is_new &&
-        (rc = terminal_confirm(i->yes, NULL, err, "This replaces all files of %s on node %s.",
+        (rc = terminal_confirm(i->yes, NULL, err, "This replaces all files of %s on node %s, for good.",
                                i->words[0], volume.node)) < 0)
         return rc;
     const char *const parameters[] = {"volume",

@@ -9,7 +9,6 @@ import json
 import os
 import pathlib
 import re
-import shutil
 import subprocess
 import sys
 from typing import Any
@@ -162,7 +161,8 @@ def the_guide_uploads_and_downloads(h: hosts.Hosts) -> None:
     shell = world["shell"] = pages.Shell(h.dir)
     shell.env.update(KUBECONFIG=h.kubeconfig("node1"), S3_ENDPOINT=world["endpoint"], S3_BUCKET="backups",
                      AWS_ACCESS_KEY_ID=s3.KEY_ID, AWS_SECRET_ACCESS_KEY=s3.SECRET_KEY)
-    shutil.copy(h.host("node1").config, shell.dir)
+    (shell.dir / "backup-passphrase.txt").write_text("twelve letters or more\n")
+    shell.run(PAGE, "Before you begin")
     shell.run(PAGE, "Upload backups to S3")
     shell.run(PAGE, "Download a backup from S3")
     shell.check_all_run("tests/cluster/store/backup_s3_test.py")

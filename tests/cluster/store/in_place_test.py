@@ -32,6 +32,7 @@ class Site(hosts.Hosts):
         super().__init__(count, control=count, options=["--rescue-listen", "0.0.0.0:10270"], config=CONFIG + config)
         self.shell = pages.Shell(self.dir)
         (self.shell.dir / "keelson.yaml").write_text(CONFIG)
+        (self.shell.dir / "backup-passphrase.txt").write_text("a passphrase for tests\n")
         self.shell.env["ADDRESS"] = self.host("node1").address
         self.undo = self.later_volume = self.revoked_token = ""
 

@@ -45,7 +45,7 @@ def the_guide_backs_up_a_worker_and_plain_restic_reads_it(h: hosts.Hosts) -> Non
     shop, shell = shop_of(h), world.setdefault("shell", pages.Shell(h.dir))
     shell.env.update(KUBECONFIG=h.kubeconfig("node1"), S3_ENDPOINT=f"http://{s3.OUTSIDE}:{s3.Relay(s3.Seaweed.PORT).port}", S3_BUCKET="backups",
                      AWS_ACCESS_KEY_ID=s3.KEY_ID, AWS_SECRET_ACCESS_KEY=s3.SECRET_KEY, NODE="node2")
-    (shell.dir / "keelson.yaml").write_text(CONFIG)
+    (shell.dir / "backup-passphrase.txt").write_text("twelve letters or more\n")
     put_secret(h, "backup-s3", AWS_ACCESS_KEY_ID=s3.KEY_ID, AWS_SECRET_ACCESS_KEY=f"\ufeff{s3.SECRET_KEY}\r\n")
     shop.claim("data")
     shop.claim("log")

@@ -26,7 +26,7 @@ def take(page: Page, name: str) -> None:
 
 def check_file(page: Page, path: Path, passphrase: str = "") -> None:
     page.go("backups")
-    page.click("Restore a file")
+    page.click("Restore a backup file")
     page.upload(path)
     page.fill("Passphrase, if it is encrypted", passphrase)
     page.click("Check")

@@ -225,7 +225,7 @@ def a_viewer_is_offered_no_action(shop: Shop, page: Page) -> None:
     for path, resource in ((WEB + "/logs", "pods/log"), ("object/-/Node/-/node2/disk", "nodemachines/diskusage"), ("backups", "backups")):
         page.go(path)
         page.shows("You do not have access", resource, at=".notice")
-    same(page.offers("Take a backup", "Restore a file", "Restore a namespace"), [])
+    same(page.offers("Take a backup", "Restore a backup file", "Restore a namespace"), [])
     page.go("search")
     page.fill("Search all kinds", "checkout")
     page.shows("kinds not searched")

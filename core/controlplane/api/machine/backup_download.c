@@ -244,7 +244,7 @@ void backup_download(struct api_request *r)
                     STR_ARG(r->url.name), message);
     else if (!entry)
         fail_status(r, 404, "NotFound", NULL,
-                    "backup \"" STR_FMT "\" has no such file (yet): see its status",
+                    "backup \"" STR_FMT "\" has no such file (yet): see keelson backup list",
                     STR_ARG(r->url.name));
     else
         begin(r, json_get(backup, "spec"), entry);

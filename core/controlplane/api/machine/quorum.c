@@ -59,7 +59,7 @@ static void put_member(struct api *api, const struct raft_member *m, struct buf 
         store_snapshot_range(snap, STR("/" MACHINE_GROUP "/members/"), STR("/" MACHINE_GROUP "/members0"), name_one, &n);
         store_snapshot_release(snap);
     }
-    buf_printf(out, "%s at %s", n.name ? n.name : n.id, m->address);
+    buf_printf(out, "%s%s%s", n.name ? n.name : n.id, m->address[0] ? " at " : "", m->address);
     arena_done(&n.arena);
 }
 

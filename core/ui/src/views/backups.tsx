@@ -87,7 +87,7 @@ function BackupList(): VNode {
           </Allowed>
           <Allowed needs={RESTORE}>
             <a class="action" href="#/backups/restore">
-              Restore a file
+              Restore a backup file
             </a>
           </Allowed>
           <Action label="Take a backup" needs={[right("create", backups)]} title="Take a backup">

@@ -99,7 +99,7 @@ export default function RestorePage(): VNode {
   };
   const ready = !state || typed === "restore";
   return (
-    <Page title={`Restore ${name ?? "a file"}`} context={<a href="#/backups">Backups</a>}>
+    <Page title={`Restore ${name ?? "a backup file"}`} context={<a href="#/backups">Backups</a>}>
       {state && <Summary {...state} />}
       {state?.done ? (
         <Restored {...state} />
