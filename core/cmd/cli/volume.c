@@ -245,9 +245,9 @@ static int import_archive(struct session *s, struct import *i, struct err *err)
                        "%s is on node %s: to move it, export it, delete the claim, and import it "
                        "with --size",
                        i->words[0], volume.node);
-    if (!is_new &&
-        (rc = terminal_confirm(i->yes, NULL, err, "This replaces all files of %s on node %s, for good.",
-                               i->words[0], volume.node)) < 0)
+    if (!is_new && (rc = terminal_confirm(i->yes, NULL, err,
+                                          "This replaces all files of %s on node %s, for good.",
+                                          i->words[0], volume.node)) < 0)
         return rc;
     const char *const parameters[] = {"volume",
                                       volume.name,
