@@ -17,6 +17,7 @@ struct deleted {
     const struct json *nodes;
     const struct json *node, *record; /* both nodes of a replicated volume may keep it */
     const char *node_name, *path, *name;
+    char awaited[256]; /* the volume of that claim that was still being deleted, if any */
 };
 
 static bool matches(const struct session *s, const struct deleted *d, const struct json *record)
@@ -47,7 +48,8 @@ static int rank(const struct json *node, const struct json *record)
 /* The PersistentVolumes of one claim name that a node will keep once they are deleted. */
 struct deletions {
     struct session *session;
-    const char *ns, *claim_name;
+    struct deleted *sought;
+    const char *ns;
     const struct json *claim; /* NULL: it does not exist */
     bool pending;
 };
@@ -60,26 +62,30 @@ static void note_deletion(void *ctx, const struct json *volume)
     if (x->pending || !uid.n || !storage_keeps_deleted(volume) ||
         !str_is(json_path_str(volume, "spec.persistentVolumeReclaimPolicy"), "Delete") ||
         !str_is(json_path_str(ref, "namespace"), x->ns) ||
-        !str_is(json_path_str(ref, "name"), x->claim_name))
+        !str_is(json_path_str(ref, "name"), x->sought->word))
         return;
     const bool has_claim = str_eq(uid, json_path_str(x->claim, "metadata.uid"));
-    x->pending = !has_claim || json_path(x->claim, "metadata.deletionTimestamp");
-    if (!has_claim)
+    const char *name = json_path_cstr(volume, "metadata.name");
+    if (has_claim && !json_path(x->claim, "metadata.deletionTimestamp"))
+        return;
+    x->pending = true;
+    snprintf(x->sought->awaited, sizeof x->sought->awaited, "%s", name);
+    if (has_claim)
         progress_update(&x->session->progress,
-                        "waiting for node %s to set aside %s, which was just deleted; for an older "
-                        "volume, give pv/NAME",
-                        storage_node_of_volume(volume), json_path_cstr(volume, "metadata.name"));
-    else if (x->pending)
+                        "the claim %s is still being deleted, and its data is intact: stop its "
+                        "pods, or give pv/NAME for an older volume",
+                        x->sought->word);
+    else
         progress_update(&x->session->progress,
-                        "waiting for the claim %s to be deleted; its data is intact, but its pods "
-                        "must stop first",
-                        x->claim_name);
+                        "waiting for node %s to set aside %s: start the node if it is off, or give "
+                        "pv/NAME for an older volume",
+                        storage_node_of_volume(volume), name);
 }
 
 static int check_deletions(struct session *s, void *ctx, struct err *err)
 {
-    const struct deleted *d = ctx;
-    struct deletions x = {s, session_namespace(s, d->ns), .claim_name = d->word};
+    struct deleted *d = ctx;
+    struct deletions x = {s, d, .ns = session_namespace(s, d->ns)};
     struct json *claim = NULL;
     const char *claims = session_path(s, "/api/v1/namespaces/", x.ns, "/persistentvolumeclaims/");
     int rc = session_get(s, session_path(s, claims, d->word, ""), &claim, err);
@@ -89,8 +95,8 @@ static int check_deletions(struct session *s, void *ctx, struct err *err)
     return rc < 0 ? rc : !x.pending;
 }
 
-/* A node lists a volume before its PersistentVolume goes, but seconds after its claim has. Until
- * then, the claim's name would match only an older volume, which may be the one with the data. */
+/* A node lists a volume only seconds after its claim has gone. Until then, the claim's name would
+ * match only an older volume, which may be the one with the data. */
 static int wait_for_deletions(struct session *s, struct deleted *d, struct err *err)
 {
     const int rc = str_starts(str_of(d->word), STR("pv/")) ? 1 : check_deletions(s, d, err);
@@ -127,6 +133,9 @@ static int find(struct session *s, struct deleted *d, struct err *err)
         return err_set(err, E_NOMEM, "out of memory");
     if (count > 1)
         return err_set(err, E_CONFLICT, "%u deleted volumes match; name one: %s", count, found);
+    if (count && d->awaited[0] && !cstr_eq(d->name, d->awaited))
+        return err_set(err, E_CONFLICT, "no node lists %s as kept; for the older volume, name %s",
+                       d->awaited, found);
     return count ? 0
                  : err_set(err, E_NOT_FOUND,
                            "no node keeps a deleted volume of %s; check --namespace, or list them "
@@ -399,7 +408,7 @@ static int purge(struct session *s, const struct deleted *d, bool yes, struct er
     const struct deleted other = find_other_copy(s, d);
     struct err other_err = {0};
     const char *origin =
-        json_get(d->record, "claim")
+        json_get(d->record, "claim") && json_get(d->record, "deleted")
             ? arena_printf(s->arena, ", the volume of %s/%s that was deleted at %s,",
                            json_path_cstr(d->record, "namespace"),
                            json_path_cstr(d->record, "claim"), json_path_cstr(d->record, "deleted"))

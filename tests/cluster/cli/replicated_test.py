@@ -96,6 +96,15 @@ def a_node_that_is_off_is_named(api: MockAPI) -> None:
     assert "node b is not Ready; start it" in api.run("volume", "purge", "data", "--yes", status=1)
 
 
+def an_older_volume_does_not_stand_in_for_one_that_was_not_kept(api: MockAPI) -> None:
+    keeping, newer = node({"/state/volumes/pvc-0": {"namespace": "default", "claim": "data"}}), volume()
+    newer["metadata"]["annotations"][PREFIX + "keep-deleted"] = "true"
+    newer["spec"].update(persistentVolumeReclaimPolicy="Delete", claimRef={"namespace": "default", "name": "data", "uid": "1"})
+    api.script({"GET /api/v1/nodes": items(keeping), VOLUMES: (items(newer), items()), "POST *": {}})
+    assert "no node lists pvc-1 as kept; for the older volume, name pv/pvc-0" in api.run("volume", "purge", "data", "--yes", status=1)
+    assert not api.changes()
+
+
 def a_user_who_may_not_list_volumes_can_purge(api: MockAPI) -> None:
     keeping = node({"/state/volumes/pvc-1": {"namespace": "default", "claim": "data"}})
     api.script({"GET /api/v1/nodes": items(keeping), VOLUMES: failure(403, "forbidden"), "POST *": {}})
@@ -121,4 +130,5 @@ if __name__ == "__main__":
         sys.exit(steps.run([a_promotion_is_refused_unless_it_helps, a_promotion_is_confirmed_and_followed,
                             an_order_that_is_not_followed_is_withdrawn,
                             a_deleted_volume_comes_back_replicated, a_node_that_is_off_is_named,
+                            an_older_volume_does_not_stand_in_for_one_that_was_not_kept,
                             a_user_who_may_not_list_volumes_can_purge, a_copy_belongs_to_its_claim], MockAPI(Path(scratch))))

@@ -2,7 +2,7 @@
 #include "tests/sim/cluster/replicas_int.h"
 
 enum { MIN_DETECTION_MS = 3000, RESYNC_BYTES_PER_MS = 32 << 10 };
-enum { MAX_CONNECT_MS = REPLICA_CONNECT_DELAY_MS + 2000 };
+enum { MAX_CONNECT_MS = 3 * REPLICA_CONNECT_DELAY_MS }; /* attempts that cross are repeated */
 
 int64_t replica_draw_ns(int64_t min_ms, int64_t max_ms)
 {
