@@ -80,7 +80,7 @@ def node(deleted: Any = None) -> Any:
 def a_deleted_volume_comes_back_replicated(api: MockAPI) -> None:
     keeping = node({"/state/volumes/pvc-1": {"namespace": "default", "claim": "data", "capacity": "1Gi", "replicated": True}})
     api.script({"GET /api/v1/nodes": items(keeping), "GET /api/v1/nodes/b": node(), "POST *": {}, VOLUMES: items(),
-                f"GET {CLAIM}": (failure(404, "not found"), {"status": {"phase": "Bound"}})})
+                f"GET {CLAIM}": lambda _: {"status": {"phase": "Bound"}} if api.changes() else failure(404, "not found")})
     api.run("volume", "undelete", "data")
     created = api.changes()[1].json
     assert created["spec"]["local"]["path"] == MOUNTED and created["metadata"]["labels"] == {PREFIX + "node": "b"}, created
