@@ -232,7 +232,11 @@ static int abandon(const struct replica_job *job)
     struct drbd_status s;
     int rc = replica_device_status(job, &s);
     if (rc < 0 || s.link == DRBD_UNCONFIGURED || (rc = replica_kill_users(job)) < 0 ||
-        (rc = replica_device_disconnect(job, &s)) < 0 || (rc = replica_device_detach(job, &s)) < 0)
+        (rc = replica_device_disconnect(job, &s)) < 0)
+        return rc;
+    /* The detach needs an idle disk, and the file system also writes by itself. */
+    if ((s.primary && !s.suspended && (rc = run(job, "suspend-io", "")) < 0) ||
+        (rc = replica_device_detach(job, &s)) < 0)
         return rc;
     return (rc = replica_kill_users(job)) < 0 ? rc : run(job, "resume-io", "");
 }
