@@ -17,7 +17,7 @@ struct deleted {
     const struct json *nodes;
     const struct json *node, *record; /* both nodes of a replicated volume may keep it */
     const char *node_name, *path, *name;
-    char awaited[256]; /* the volume of that claim that was still being deleted, if any */
+    const char *awaited; /* the volume of that claim that was still being deleted, or NULL */
 };
 
 static bool matches(const struct session *s, const struct deleted *d, const struct json *record)
@@ -69,7 +69,7 @@ static void note_deletion(void *ctx, const struct json *volume)
     if (has_claim && !json_path(x->claim, "metadata.deletionTimestamp"))
         return;
     x->pending = true;
-    snprintf(x->sought->awaited, sizeof x->sought->awaited, "%s", name);
+    x->sought->awaited = arena_printf(&x->session->memory, "%s", name);
     if (has_claim)
         progress_update(&x->session->progress,
                         "the claim %s is still being deleted, and its data is intact: stop its "
@@ -133,7 +133,7 @@ static int find(struct session *s, struct deleted *d, struct err *err)
         return err_set(err, E_NOMEM, "out of memory");
     if (count > 1)
         return err_set(err, E_CONFLICT, "%u deleted volumes match; name one: %s", count, found);
-    if (count && d->awaited[0] && !cstr_eq(d->name, d->awaited))
+    if (count && d->awaited && !cstr_eq(d->name, d->awaited))
         return err_set(err, E_CONFLICT, "no node lists %s as kept; for the older volume, name %s",
                        d->awaited, found);
     return count ? 0
