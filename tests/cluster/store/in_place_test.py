@@ -225,7 +225,7 @@ def the_cluster_goes_back_while_a_member_is_off(h: Site) -> None:
     has(output, "(default/doomed): its claim may be deleted")
     same(output.count("Restored."), 1)
     h.undo = output.split("--from ")[1].split()[0]
-    has(output, f"--from {h.undo} --config keelson.yaml")
+    has(output, f"--from {h.undo} --passphrase-file backup-passphrase.txt")
     for name in ("node1", "node2"):
         same(mark(h, name), "backup")
         expect(int(h.api(name).get("configmap", "mark")["metadata"]["resourceVersion"]) > before, "a revision went back")
